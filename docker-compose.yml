@@ -25,6 +25,9 @@ x-node: &node
     setup: {condition: service_completed_successfully}
   restart: unless-stopped
   stop_grace_period: 60s
+  # Enable this if "admin status" reports a low open file limit. It is off because a container does
+  # not start if Docker may not grant the value. vm.max_map_count can only be set on the host.
+  #ulimits: {nofile: 1048576}
   healthcheck:
     test: [CMD, /holdfast, health, ready]
     interval: 5s

@@ -20,6 +20,7 @@ func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 		return id.Drive{}, err
 	}
 	st.serve(d)
+	s.limits.add(filepath.Clean(path))
 	s.cfg.Logger.Info("drive added; add its path to --data to keep using the drive after a restart", "drive", d.ID(), "path", path)
 	state, err := s.register(ctx)
 	if err == nil && slices.Contains(state.Removed, d.ID()) {

@@ -7,6 +7,7 @@ import (
 	"net"
 
 	"holdfast/internal/listen"
+	"holdfast/internal/sysinfo"
 )
 
 // maxConsoleConns is the maximum number of connections to Config.ConsoleAddress. A browser opens
@@ -16,7 +17,7 @@ const maxConsoleConns = 256
 // openClientPorts listens on Config.Address and, if it is set, on Config.ConsoleAddress. It returns
 // the listener for Config.Address, and a list of all listeners.
 func (s *server) openClientPorts() (*listen.Listener, []net.Listener, error) {
-	maxConns := maxClientConns(s.cfg.Logger)
+	maxConns := maxClientConns(sysinfo.ProcessLimits().Files)
 	l, err := s.openClientPort(s.cfg.Address, maxConns)
 	if err != nil {
 		return nil, nil, err

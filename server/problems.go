@@ -11,6 +11,7 @@ import (
 
 	"holdfast/cluster/operations"
 	"holdfast/internal/pki"
+	"holdfast/internal/sysinfo"
 )
 
 // condition returns this node's problems, which are shown in the cluster status.
@@ -28,7 +29,7 @@ func (s *server) condition() operations.Condition {
 			c.Problems = append(c.Problems, text)
 		}
 	}
-	c.Problems = append(c.Problems, s.bootstrapProblems()...)
+	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems())
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }

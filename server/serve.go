@@ -50,6 +50,7 @@ type server struct {
 	startTime time.Time
 	metrics   *telemetry.Metrics
 	frontend  *frontend
+	limits    limitMonitor
 
 	http                 *http.Server
 	directory            *cluster.Directory
@@ -131,6 +132,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 			cfg.Logger.Info("stopped")
 		}
 	}()
+	defer startBackground(s.watchLimits)() // starts first, because a low limit can prevent the start
 	failed, info, err := s.listen()
 	if err != nil {
 		return err

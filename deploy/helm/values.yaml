@@ -94,6 +94,10 @@ podSecurityContext:
   seccompProfile:
     type: RuntimeDefault
 
+# Image with a shell, such as busybox. If it is set, a privileged init container raises the machine's
+# vm.max_map_count to at least 1048576, which large nodes need (docs/hardware.md).
+sysctlImage: ""
+
 # DNS domain of the Kubernetes cluster.
 clusterDomain: cluster.local
 

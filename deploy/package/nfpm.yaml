@@ -17,6 +17,7 @@ license: Apache-2.0
 contents:
   - {src: holdfast, dst: /usr/bin/holdfast, file_info: {mode: 0755}}
   - {src: holdfast.service, dst: /usr/lib/systemd/system/holdfast.service, file_info: {mode: 0644}}
+  - {src: 00-holdfast.conf, dst: /usr/lib/sysctl.d/00-holdfast.conf, file_info: {mode: 0644}}
   - {src: holdfast.yaml, dst: /etc/holdfast/holdfast.yaml, type: config|noreplace, file_info: {mode: 0644}}
   - {src: alerts.yaml, dst: /usr/share/holdfast/alerts.yaml, file_info: {mode: 0644}}
   - {src: dashboard.json, dst: /usr/share/holdfast/dashboard.json, file_info: {mode: 0644}}

@@ -32,6 +32,11 @@ fi
 
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
+  # Apply the value that the next boot would set, unless the limit is already high enough.
+  if [ "$(cat /proc/sys/vm/max_map_count)" -lt 1048576 ]; then
+    PATH=/usr/lib/systemd:/lib/systemd systemd-sysctl --prefix=/vm/max_map_count ||
+      echo "holdfast: cannot raise vm.max_map_count; in a container, set it to 1048576 on the host"
+  fi
   if [ "$first" = no ] && systemctl --quiet is-active holdfast; then
     echo "holdfast: the server is still running the previous version. Restart one node at a time, and only when this command exits with 0: sudo holdfast admin upgrade status"
   fi

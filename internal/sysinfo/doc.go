@@ -1,2 +1,2 @@
-// Package sysinfo reports the process's memory limit and the disks that hold its directories.
+// Package sysinfo reports the process's resource limits and the disks that hold its directories.
 package sysinfo

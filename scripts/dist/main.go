@@ -166,7 +166,7 @@ func (b *builder) buildPlatform(ctx context.Context, goos, arch, docsDir string)
 	bill, errBill := libraries.sbom(b.build, goos, arch)
 	err = errors.Join(err, errBill, copyFile("LICENSE", stage), os.WriteFile(filepath.Join(b.out, name+".cdx.json"), bill, 0o644))
 	if goos == "linux" {
-		for _, f := range []string{"package/holdfast.service", "package/holdfast.yaml", "prometheus/alerts.yaml", "helm/files/dashboard.json"} {
+		for _, f := range []string{"package/holdfast.service", "package/holdfast.yaml", "package/00-holdfast.conf", "prometheus/alerts.yaml", "helm/files/dashboard.json"} {
 			err = errors.Join(err, copyFile(filepath.Join("deploy", f), stage))
 		}
 	}

@@ -5,6 +5,7 @@ removes resources, podSecurityContext, onePodPerMachine and the dashboard's labe
 */ -}}
 {{- define "holdfast.defaults" -}}
 image: ""
+sysctlImage: ""
 imagePullSecrets: []
 replicas: 4
 drives: {count: 1, size: 100Gi, storageClass: ""}

@@ -63,6 +63,15 @@ spec:
               labelSelector:
                 matchLabels: {{- include "holdfast.selector" . | nindent 18 }}
       {{- end }}
+      {{- with .Values.sysctlImage }}
+      # vm.max_map_count applies to the whole machine, so securityContext.sysctls cannot set it.
+      initContainers:
+        - name: sysctl
+          image: {{ . | quote }}
+          command: [sh, -c, 'f=/proc/sys/vm/max_map_count; [ "`cat $f`" -ge 1048576 ] || echo 1048576 >$f']
+          resources: {{- toYaml $.Values.resources | nindent 12 }}
+          securityContext: {privileged: true, runAsUser: 0, runAsNonRoot: false}
+      {{- end }}
       containers:
         - name: holdfast
           image: {{ .Values.image | quote }}
