@@ -105,6 +105,12 @@ func (v *View) findDrive(d id.Drive) *DriveView {
 	return nil
 }
 
+// IsRetired reports whether the cluster no longer keeps any shards or replicas on d.
+func (v *View) IsRetired(d id.Drive) bool {
+	drive := v.findDrive(d)
+	return drive != nil && drive.State == metapb.Drive_RETIRED
+}
+
 // IsMetadata reports whether d is a metadata drive.
 func (v *View) IsMetadata(d id.Drive) bool {
 	drive := v.findDrive(d)

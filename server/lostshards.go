@@ -22,9 +22,10 @@ const (
 // drivesWithLostShards returns the local drives that have lost an unknown set of shards. Only a
 // scrub of all groups can identify those shards.
 func (s *storage) drivesWithLostShards() []*drive.Drive {
+	view := s.currentView()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.HasLostShards() })
+	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.HasLostShards() || view.IsRetired(d.ID()) })
 }
 
 // hasLostShards reports whether redundancy is reduced because a local drive has lost shards. It

@@ -41,7 +41,7 @@ func (s *storage) outOfSpaceDrives() (offline []operations.UnopenedDrive) {
 	drives := slices.Clone(s.drives)
 	s.mu.Unlock()
 	for _, d := range drives {
-		if d.IsOutOfSpace() {
+		if d.IsOutOfSpace() && !s.currentView().IsRetired(d.ID()) {
 			st := d.Status()
 			offline = append(offline, operations.UnopenedDrive{Path: st.Path, Reason: st.Reason, Advice: adviceFreeSpace})
 		}
@@ -49,10 +49,11 @@ func (s *storage) outOfSpaceDrives() (offline []operations.UnopenedDrive) {
 	return offline
 }
 
-// corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired.
+// corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired. It
+// omits retired drives, whose state no longer affects redundancy.
 func (s *storage) corruptDrives() (corrupt []operations.CorruptDrive) {
 	for d, reason := range s.opener.PendingRepairs() {
-		if open := s.Find(d); open != nil {
+		if open := s.Find(d); open != nil && !s.currentView().IsRetired(d) {
 			corrupt = append(corrupt, operations.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
 		}
 	}

@@ -44,6 +44,9 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		}
 	}
 	s.Redundancy = p.redundancy(s.Repair.Queued)
+	for i := range reports {
+		s.Redundancy.CorruptDrives += len(reports[i].Corrupt)
+	}
 	for _, t := range []*Tolerance{s.Redundancy.MayFail.Nodes, s.Redundancy.MayFail.Zones} {
 		if t != nil && s.Rebalance.CrowdedData > 0 {
 			t.Reads = min(t.Reads, 0)

@@ -141,6 +141,8 @@ type Redundancy struct {
 	// LostDrives is the number of lost drives whose data has not been fully rebuilt yet.
 	LostDrives int     `json:"lost_drives"`
 	MayFail    MayFail `json:"may_fail"`
+	// CorruptDrives is the number of drives whose metadata is corrupt and waiting to be rebuilt.
+	CorruptDrives int `json:"corrupt_drives,omitempty"`
 }
 
 // MayFail gives the number of additional simultaneous failures that the cluster tolerates in the

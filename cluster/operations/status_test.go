@@ -49,6 +49,9 @@ func TestAnyFaultPreventsFullRedundancy(t *testing.T) {
 		if full := what == ""; s.Redundancy.Full != full || s.Repair.FullRedundancy != full {
 			t.Errorf("%q: full %v", what, s.Redundancy.Full)
 		}
+		if (s.Redundancy.CorruptDrives == 1) != (what == "a corrupt drive waits") {
+			t.Errorf("%q: %d corrupt drives", what, s.Redundancy.CorruptDrives)
+		}
 		if what != "" && what != "data waits for repair" && what != "repair has not looked" && len(s.Problems) == 0 {
 			t.Errorf("%q: no problem was reported", what)
 		}

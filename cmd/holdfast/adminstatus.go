@@ -191,6 +191,9 @@ func formatRedundancy(s *operations.Status) string {
 	if s.Repair.LostData > 0 {
 		reasons = append(reasons, pluralize(s.Repair.LostData, "unreadable object"))
 	}
+	if r.CorruptDrives > 0 {
+		reasons = append(reasons, "corrupt metadata on "+pluralize(r.CorruptDrives, "drive"))
+	}
 	if r.LostDrives > 0 {
 		reasons = append(reasons, pluralize(r.LostDrives, "lost drive")+" being rebuilt")
 	}
