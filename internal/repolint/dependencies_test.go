@@ -51,8 +51,6 @@ func assumptions() []assumption {
 			"Badger may choose another table to compact: see nextMerge in node/drive/kv/garbage.go"},
 		{badgerModule, "memtable.go", "mt.wal.open(filepath, flags, 2*db.opt.MemTableSize)",
 			"the log of a memtable may no longer be a mapped file, or may be optional: see redirectToMemory in node/drive/kv/sink_linux.go"},
-		{badgerModule, "db.go", "db.mt.IncrRef()",
-			"an iterator may no longer keep the log of the memtable mapped: redirectToMemory in node/drive/kv/sink_linux.go must not run then, because it maps memory over that log"},
 		{badgerModule, "manifest.go", "opt Options) error {\n\tif mf.inMemory {\n\t\treturn nil",
 			"Badger may write its manifest despite detachManifest in node/drive/kv/private.go"},
 		{badgerModule, "levels.go", "span.SetAttributes(attribute.String(\"Compaction\", fmt.Sprintf(\"%+v\", cd)))\n\tif err := s.runCompactDef(",

@@ -27,6 +27,8 @@ func allowedUnreachable() map[string]string {
 		"meta/fsm.maxChunkLen":            "see MapStore",
 		"node/drive/kv.wrapMmap":          "a variable initializer calls it",
 		"node/drive/kv.mmapFunc":          "see wrapMmap",
+		"node/drive/kv.redirectToMemory":  "see wrapMmap",
+		"node/drive/kv.sinkBytes":         "see wrapMmap",
 		"node/drive/kv.prefault":          "see wrapMmap",
 		"node/drive/kv.unixMapper":        "see wrapMmap",
 	}

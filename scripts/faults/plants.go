@@ -117,7 +117,7 @@ var plantedBugs = []plantedBug{
 	{"parity uses a different coding matrix", "erasure/codec.go", "reedsolomon.New(s.K, s.M,", "reedsolomon.New(s.K, s.M, reedsolomon.WithCauchyMatrix(),", "./erasure", "TestParityMatchesReference"},
 	{"shard move is recorded although the object has changed", "meta/fsm/data.go", "!sameDrive(p.Drives[w.Index], w.From) && ", "false && ", "./meta/fsm", "TestScripts|Rapid|Model"},
 	{"drive counts as healthy while its disk hangs", "node/drive/failure.go", "hangs := took >= d.cfg.hangTimeout", "hangs := false", "./node/drive", "TestDriveIsOfflineWhileDiskHangs"},
-	{"database writes to a hung disk", "node/drive/kv/diskspace.go", "newest != pinned", "newest == pinned", "./node/drive/kv", "TestMemtableLogsAreRedirectedToMemory"},
+	{"database writes to a hung disk", "node/drive/kv/prefault_linux.go", "return redirectToMemory(addr, addr+length)", "return nil", "./node/drive/kv", "TestMemtableLogsAreRedirectedToMemory"},
 	{"cache evicts a segment that is being read", "node/cache/cache.go", "if seg.refs > 0 {", "if false {", "./node/cache", "TestConcurrentReadsReturnCorrectBlock"},
 	{"rebuild trusts cached blocks", "erasure/fanout/get.go", "\tg.resolveDrives()\n", "\tg.resolveDrives()\n\tg.enableCache()\n", "./erasure/fanout", "TestRemoteBlocksAreCached"},
 	{"apply sets a field regardless of the protocol level", "meta/fsm/put.go", "Replication: m.Replication,", "Replication: \"x\",", harnessPkg, "upgrade --short"},

@@ -83,7 +83,7 @@ func (d *DB) finalLayout() ([]tableLevel, error) {
 // releases the files that Badger leaves open after an error, because they would keep a failed file
 // system from being unmounted.
 func (d *DB) closeFiles(needed func(tableLevel) bool) {
-	files := auxiliaryFiles(d.badger)
+	files := takeAuxiliaryFiles(d.badger)
 	for _, p := range slices.Concat(d.layout, d.tableLayout()) {
 		if files = append(files, p.t.MmapFile); needed(p) {
 			p.t.IncrRef()

@@ -64,8 +64,6 @@ func (d *DB) commit(txn *badger.Txn, n int64) error {
 	d.rotating.Unlock()
 	if d.ballast != nil && next == mt {
 		d.ballast.cancelFlush(flushBytes(mt.bytes))
-	} else if d.ballast != nil {
-		d.redirectNewestLog() // the space released covers only this commit's writes to the new memtable log
 	}
 	return err
 }
@@ -93,9 +91,12 @@ func (d *DB) waitForSpace(n int64, timeout time.Duration) (memtable, error) {
 		}
 		mt := readMemtable(d.badger)
 		err := d.claimSpace(mt, n)
-		if errors.Is(err, errOnLoan) && (d.isOffline() || time.Since(start) > timeout) {
+		if errors.Is(err, errOnLoan) && d.isOffline() {
+			return mt, kind.New(kind.Unavailable, "kv: cannot commit: the drive is offline")
+		}
+		if errors.Is(err, errOnLoan) && time.Since(start) > timeout {
 			err = kind.New(kind.Unavailable, "kv: cannot commit: no flush or compaction in %s finished within %s; check the disk",
-				d.cfg.Options.Dir, time.Since(start).Round(time.Second))
+				d.cfg.Options.Dir, timeout)
 		}
 		if !errors.Is(err, errOnLoan) {
 			if err != nil && d.cfg.OnFailure != nil {

@@ -11,7 +11,6 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/vfs"
-	"holdfast/internal/wait"
 )
 
 // Compactions is a Badger logger that observes compactions through their log messages. It delays
@@ -28,7 +27,6 @@ type Compactions struct {
 	closing          chan struct{} // closed when the DB starts to close
 	paused           atomic.Int32  // number of compactions that wait because an input is damaged
 	flattenAbandoned chan struct{} // signaled if Badger's Flatten will never return
-	rotated          chan struct{} // signaled when Badger is about to start a new memtable
 
 	mu      sync.Mutex
 	running map[int]*compaction // keyed by worker
@@ -56,7 +54,7 @@ const logFormatMerge = "Attempting to compact with %+v\n"
 func NewCompactions(logger badger.Logger, checkSpace func(tableBytes int64) error, ballast *Ballast) *Compactions {
 	return &Compactions{
 		Logger: logger, checkSpace: checkSpace, ballast: ballast, running: map[int]*compaction{},
-		rotated: make(chan struct{}, 1), closing: make(chan struct{}), flattenAbandoned: make(chan struct{}, 1),
+		closing: make(chan struct{}), flattenAbandoned: make(chan struct{}, 1),
 	}
 }
 
@@ -132,7 +130,6 @@ func (c *Compactions) Debugf(format string, args ...any) {
 	case logFormatFlush:
 		c.flushes.Add(1)
 		waitForFileDescriptor()
-		wait.Signal(c.rotated)
 	}
 	c.Logger.Debugf(format, args...)
 }

@@ -89,10 +89,9 @@ type DB struct {
 
 func (d *DB) run() {
 	defer close(d.stopped)
-	var logs sync.WaitGroup
-	logs.Go(d.redirectLogsLoop)
-	logs.Go(d.reclaimLoop)
-	defer logs.Wait()
+	var reclaiming sync.WaitGroup
+	reclaiming.Go(d.reclaimLoop)
+	defer reclaiming.Wait()
 	for limited := false; ; {
 		select {
 		case <-time.After(wait.NextTick(refreshInterval)):

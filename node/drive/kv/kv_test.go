@@ -20,6 +20,9 @@ import (
 	"holdfast/internal/testsupport/slowtest"
 )
 
+// logSuffix is the file name suffix of memtable logs.
+const logSuffix = ".mem"
+
 type nopLogger struct{}
 
 func (nopLogger) Errorf(string, ...any)   {}

@@ -60,7 +60,6 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 	}
 	d.addVersionHold()
 	d.installTableSet(d.tableLayout(), found.handles)
-	d.redirectNewestLog()
 	d.ballast.refill()
 	d.startTracing()
 	setCompactorCount(d.badger, cfg.Options.NumCompactors)

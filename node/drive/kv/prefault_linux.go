@@ -12,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Badger writes a new table, and the header of a new memtable log, through a mapping on one of its
-// own goroutines. If the file system has failed, the page fault raises SIGBUS, which no caller can
-// recover from. Badger offers no callback between mapping the file and writing to it, so this file
-// wraps the function behind unix.Mmap. The wrapper makes the pages writable with a system call,
-// which returns an error in place of the signal.
+// Badger writes tables and memtable logs through mappings, on its own goroutines. If the file system
+// has failed, the page fault raises SIGBUS, which no caller can recover from. Badger offers no
+// callback between mapping a file and writing to it, so this file wraps the function behind
+// unix.Mmap. The wrapper redirects a log to memory. For a table, it makes the pages writable with a
+// system call, which returns an error in place of the signal.
 
 type mmapFunc = func(addr, length uintptr, prot, flags, fd int, offset int64) (uintptr, error)
 
@@ -54,8 +54,8 @@ func prefault(fd int, addr, length uintptr) error {
 	tailOffset := int64(length) - int64(len(tail))
 	switch filepath.Ext(path) {
 	case ".sst":
-	case logSuffix:
-		length = 1 // the rest is redirected to memory
+	case ".mem":
+		return redirectToMemory(addr, addr+length)
 	default:
 		return nil
 	}

@@ -110,17 +110,21 @@ func releaseUnflushedMemtables(db *badger.DB) (found bool) {
 	return found
 }
 
-// auxiliaryFiles returns the mapped files of a closed database, other than its tables.
-func auxiliaryFiles(db *badger.DB) (files []*z.MmapFile) {
+// takeAuxiliaryFiles returns the mapped files of a closed database, other than its tables. It also
+// drops the list of full memtables, whose array still references logs that Badger failed to delete,
+// so that finalizers can close them.
+func takeAuxiliaryFiles(db *badger.DB) (files []*z.MmapFile) {
 	v := reflect.ValueOf(db)
 	add := func(owner reflect.Value) { files = append(files, *privateField[*z.MmapFile](owner, "MmapFile")) }
 	add(nestedField(v, "vlog", "discardStats"))
 	for _, f := range nestedField(v, "vlog", "filesMap").Seq2() {
 		add(f)
 	}
-	for _, mt := range nestedField(v, "imm").Seq2() {
+	full := nestedField(v, "imm")
+	for _, mt := range full.Seq2() {
 		add(nestedField(mt, "wal"))
 	}
+	reflect.NewAt(full.Type(), full.Addr().UnsafePointer()).Elem().SetZero()
 	if mt := nestedField(v, "mt"); !mt.IsNil() {
 		add(nestedField(mt, "wal"))
 	}

@@ -1,7 +1,6 @@
 package kv
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
 	"os"
@@ -9,6 +8,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"holdfast/internal/vfs"
 )
 
 // sinkBytes is the size of the memory region to which writes to a memtable log are redirected.
@@ -20,16 +21,12 @@ const sinkBytes = 1 << 20
 //
 // The purpose is to avoid page faults on a hung disk. The Go runtime cannot preempt a thread in a
 // page fault, so the next garbage collection would stall the whole process.
-//
-// The log must belong to the newest memtable and be pinned. Otherwise its address range may have
-// been reused.
-func redirectToMemory(logPath string) error {
-	var from, to uintptr
-	err := forEachMapping(logPath, func(start, end uintptr) { from, to = start, end })
-	if err != nil || from == to {
+func redirectToMemory(from, to uintptr) error {
+	var fd int
+	err := vfs.RetryOpen(func() (err error) {
+		fd, err = unix.MemfdCreate("holdfast-sink", unix.MFD_CLOEXEC)
 		return err
-	}
-	fd, err := unix.MemfdCreate("holdfast-sink", unix.MFD_CLOEXEC)
+	})
 	if err != nil {
 		return fmt.Errorf("kv: create memory sink for memtable log: %w", err)
 	}
@@ -59,37 +56,22 @@ func populatePages(mapping []byte) bool {
 	return !errors.Is(unix.Madvise(mapping, unix.MADV_POPULATE_READ), unix.EFAULT)
 }
 
-// unmapAll removes Badger's remaining mappings of the files in dir.
+// unmapAll removes Badger's remaining mappings of the files in dir, which must be absolute and free
+// of symbolic links. It skips private mappings, which belong to this package, and deleted files,
+// which may belong to an earlier database at the same path.
 func unmapAll(dir string) {
-	_ = forEachMapping(dir+"/", unmapRange)
-}
-
-func unmapRange(start, end uintptr) { _, _, _ = unix.Syscall(unix.SYS_MUNMAP, start, end-start, 0) }
-
-// forEachMapping calls visit for each address range at which Badger has mapped a file whose path
-// starts with prefix. The path must be absolute and free of symbolic links. Only shared mappings
-// count, because the private mappings belong to this package. Deleted files are skipped, because
-// they may belong to an earlier database at the same path.
-func forEachMapping(prefix string, visit func(start, end uintptr)) error {
-	f, err := os.Open("/proc/self/maps")
-	if err != nil {
-		return fmt.Errorf("kv: %w", err)
-	}
-	defer f.Close()
-	prefix = " " + strings.ReplaceAll(prefix, "\n", `\012`)
-	lines := bufio.NewScanner(f)
-	for lines.Scan() {
-		if !strings.Contains(lines.Text(), prefix) || strings.HasSuffix(lines.Text(), " (deleted)") {
+	maps, _ := os.ReadFile("/proc/self/maps") // on failure, the mappings last until the process exits
+	prefix := " " + strings.ReplaceAll(dir, "\n", `\012`) + "/"
+	for line := range strings.Lines(string(maps)) {
+		if !strings.Contains(line, prefix) || strings.HasSuffix(line, " (deleted)\n") {
 			continue
 		}
 		var start, end uintptr
 		var access string
-		if _, err := fmt.Sscanf(lines.Text(), "%x-%x %s", &start, &end, &access); err != nil {
-			return fmt.Errorf("kv: parse /proc/self/maps: %w", err)
-		}
-		if strings.HasSuffix(access, "s") {
-			visit(start, end)
+		if _, err := fmt.Sscanf(line, "%x-%x %s", &start, &end, &access); err == nil && access == "rw-s" {
+			unmapRange(start, end)
 		}
 	}
-	return lines.Err()
 }
+
+func unmapRange(start, end uintptr) { _, _, _ = unix.Syscall(unix.SYS_MUNMAP, start, end-start, 0) }

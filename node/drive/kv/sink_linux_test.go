@@ -29,10 +29,8 @@ func TestMemtableLogsAreRedirectedToMemory(t *testing.T) {
 	}
 	for n := range 100 { // 5 MB, in memtables of 1 MiB
 		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
-	}
-	for end := time.Now().Add(time.Minute); mapped(); time.Sleep(refreshInterval / 10) {
-		if time.Now().After(end) {
-			t.Fatal("the log of a later memtable stays mapped from the disk")
+		if mapped() {
+			t.Fatal("the log of a later memtable is mapped from the disk")
 		}
 	}
 	for n := range 100 {
@@ -50,7 +48,6 @@ func TestWrittenTablesAreNotResident(t *testing.T) {
 	for n := range 100 { // 5 MB, in memtables of 1 MiB
 		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(testKey(n), make([]byte, 50<<10)) })
 	}
-	must(t, d.withPinnedMemtables(func() error { return nil })) // blocks until any pending memtable rotation has finished
 	for end := time.Now().Add(time.Minute); ; time.Sleep(refreshInterval / 10) {
 		tables, loaded := residentTableBytes(t, d.cfg.Options.Dir)
 		if tables > 0 && loaded < 256<<10 {
