@@ -19,7 +19,7 @@ export function redundancy(s) {
     isUnavailable > 0 && (shards ? t`${plural(isUnavailable, 'drive')} offline with ${plural(shards, 'shard')}` : t`${plural(isUnavailable, 'drive')} offline`),
     lost > 0 && t`${plural(lost, 'lost drive')} being rebuilt`,
     silent > 0 && t`${plural(silent, 'node')} not responding`,
-    s.groups.some((g) => g.trouble?.length) && t`some metadata has too few replicas`,
+    (!!s.redundancy.corrupt_drives || s.groups.some((g) => g.trouble?.length)) && t`some metadata has too few replicas`,
   ].filter(Boolean);
   return why.length ? why.join(', ') : t`The nodes are still checking their data`;
 }
