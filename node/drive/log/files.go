@@ -74,6 +74,7 @@ func (ss *segmentSet) add(id uint64, file vfs.File, end int64, sealed bool) *seg
 	ss.byID[id] = s
 	if file != nil {
 		ss.open = append(ss.open, s)
+		ss.evict(s)
 	}
 	return s
 }
@@ -111,7 +112,7 @@ func (ss *segmentSet) acquire(id uint64) (*segment, error) {
 	return s, nil
 }
 
-// evict closes the file of the least recently used sealed segment if too many files are open. The
+// evict closes the least recently used sealed segments while too many files are open. The
 // segment passed as keep is never closed.
 func (ss *segmentSet) evict(keep *segment) {
 	if len(ss.open) <= maxOpenSegments {
@@ -128,6 +129,7 @@ func (ss *segmentSet) evict(keep *segment) {
 	}
 	if oldest >= 0 {
 		ss.closeFile(ss.open[oldest])
+		ss.evict(keep)
 	}
 }
 

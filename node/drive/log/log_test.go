@@ -7,6 +7,7 @@ import (
 	"sync"
 	"testing"
 
+	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
 )
 
@@ -149,5 +150,18 @@ func TestConcurrentAppendsAckInOrderAndShareSyncs(t *testing.T) {
 	}
 	if err := l.Close(); err != nil {
 		t.Fatal(err)
+	}
+}
+
+func TestAppendsKeepFewSegmentsOpen(t *testing.T) {
+	cfg := testConfig(vfstest.MemoryDir(t))
+	cfg.SegmentBytes = 4096
+	l, _ := open(t, cfg, Pos{})
+	defer l.Close()
+	for range 2 * maxOpenSegments {
+		put(t, l, 1, make([]byte, 3000))
+	}
+	if n := len(l.files.open); n > maxOpenSegments {
+		t.Errorf("%d segments are open", n)
 	}
 }
