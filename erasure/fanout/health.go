@@ -37,14 +37,14 @@ func (h *healthTracker) forDrive(d id.Drive) *driveHealth {
 }
 
 // statusPeriod is the number of requests between queries of a drive's status. The query must be
-// repeated because a remote drive's status is initially unknown, but it is too expensive to run for
-// every request.
+// repeated because a remote drive's status is initially unknown and can change, but it is too
+// expensive to run for every request.
 const statusPeriod = 64
 
 // isRotational reports whether the drive is on a hard disk.
 func (d *driveHealth) isRotational(drive node.Drive) bool {
-	if !d.rotational.Load() && d.uses.Add(1)%statusPeriod == 1 && drive.Status().Rotational {
-		d.rotational.Store(true)
+	if d.uses.Add(1)%statusPeriod == 1 {
+		d.rotational.Store(drive.Status().Rotational)
 	}
 	return d.rotational.Load()
 }
