@@ -18,3 +18,10 @@ func TestStatusWithAnyPathMarshals(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusCarriesReadErrors(t *testing.T) {
+	want := node.Status{ID: [16]byte{1}, ReadErrors: 3}
+	if got, err := ToStatus(FromStatus(want)); err != nil || got != want {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
