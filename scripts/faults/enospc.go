@@ -17,6 +17,8 @@ import (
 	"time"
 
 
+	"github.com/minio/minio-go/v7"
+
 	"holdfast/scripts/faults/steps"
 )
 

@@ -71,7 +71,7 @@ var guarantees = []guarantee{
 		"go test -tags integration ./node/drive/... ./erasure/fanout ./meta/replica -run 'TestFullDrive|AreFull|TreatedAsFull|FullFileSystem|AllDrivesFull|TestNoSpace|RunsOutOfSpace|TestLogSizeLimitFallsBack'", harnessCommand + "cluster --disks --only full"},
 	{"refill", "A cluster on ext4 and btrfs, also with quotas, can be filled and emptied repeatedly without a restart.",
 		harnessCommand + "refill --rounds 1", harnessCommand + "refill"},
-	{"io-errors", "A drive is taken offline immediately when a read or fsync fails, and loses no acknowledged data.",
+	{"io-errors", "A drive is taken offline immediately when an fsync fails or the whole disk is unreadable, and loses no acknowledged data.",
 		"go test -tags integration ./node/drive/... -run 'SyncFailure|TestIOFailureTakesDriveOffline|TestReadErrorTakesDriveOffline'", harnessCommand + "cluster --disks --only fails,lies"},
 	{"disk-errors", "After bad sectors, stalls, I/O errors, EMFILE or ENOMEM on one, some or all drives, every acknowledged object is readable and redundancy returns. At most, a crashed process needs a restart, or a file system a remount.",
 		harnessCommand + "media --layout 1x6 --for 30s", harnessCommand + "media --for 30m"},

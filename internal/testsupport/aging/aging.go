@@ -58,10 +58,10 @@ func Age(ctx context.Context, put PutFunc, data, metadata []string) error {
 		check  func(drive string) error
 		drives []string
 	}{
-		{write(shardedBytes), checkSealedSegment, data},
+		{write(shardedBytes), checkSegmentFilled(data), data},
 		{write(inlineBytes), checkLevels, metadata},
-		{idle, checkFirstSegmentRemoved("raft"), metadata},
-		{idle, checkFirstSegmentRemoved("shards"), data},
+		{idle, checkSegmentRemoved("raft"), metadata},
+		{idle, checkSegmentRemoved("shards"), data},
 	} {
 		for {
 			err := cmp.Or(ctx.Err(), step.do())
@@ -95,30 +95,38 @@ func writeRound(ctx context.Context, put PutFunc, size int) error {
 	return writes.Wait()
 }
 
-// segmentRange returns the numbers of the oldest and the newest segment of a log, or zeros if it
-// has no segments.
-func segmentRange(drive, log string) (oldest, newest int) {
-	entries, _ := os.ReadDir(filepath.Join(drive, log))
-	for _, e := range entries { // sorted by name
+// listSegments returns how many segments a log has, and the number of the newest. Segments are
+// numbered from 1.
+func listSegments(drive, log string) (count, newest int) {
+	entries, _ := os.ReadDir(filepath.Join(drive, log)) // a missing log has no segments
+	for _, e := range entries {
 		var n int
 		if _, err := fmt.Sscanf(e.Name(), "%d.log", &n); err == nil {
-			oldest, newest = cmp.Or(oldest, n), n
+			count, newest = count+1, max(newest, n)
 		}
 	}
-	return oldest, newest
+	return count, newest
 }
 
-func checkSealedSegment(drive string) error {
-	// The newest segment may have been created in advance.
-	if _, newest := segmentRange(drive, "shards"); newest < 3 {
-		return fmt.Errorf("the shard log of %s has no full segment", drive)
+// checkSegmentFilled returns a check that passes once later writes have filled a whole shard segment.
+// Earlier segments may hold live objects, and never be collected.
+func checkSegmentFilled(drives []string) func(drive string) error {
+	before := map[string]int{}
+	for _, drive := range drives {
+		_, before[drive] = listSegments(drive, "shards")
 	}
-	return nil
+	return func(drive string) error {
+		// The full segment is followed by the active one, and possibly by one created in advance.
+		if _, newest := listSegments(drive, "shards"); newest < before[drive]+3 {
+			return fmt.Errorf("the shard log of %s has no new full segment", drive)
+		}
+		return nil
+	}
 }
 
-func checkFirstSegmentRemoved(log string) func(drive string) error {
+func checkSegmentRemoved(log string) func(drive string) error {
 	return func(drive string) error {
-		if oldest, _ := segmentRange(drive, log); oldest < 2 {
+		if count, newest := listSegments(drive, log); count == newest {
 			return fmt.Errorf("no segment was removed from %s", filepath.Join(drive, log))
 		}
 		return nil
