@@ -2,6 +2,7 @@ package reopen
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"holdfast/internal/wait"
@@ -36,6 +37,27 @@ func (o *Opener) CheckDispensable(ctx context.Context, damage drive.Damage) erro
 			return err
 		}
 	}
+}
+
+// checkSoleVoters returns an error if an online drive is the only voter of a group, and
+// CheckDispensable would not permit its repair. Closing the drive would then only cause an outage.
+func (o *Opener) checkSoleVoters(ctx context.Context, t *recoveryTask) error {
+	status := o.groupStatus(ctx)
+	for _, g := range status.Groups {
+		for _, r := range g.Replicas {
+			if r.Drive != t.drive || len(r.Voters) != 1 || r.Voters[0] != t.drive {
+				continue
+			}
+			coverage := replica.LogCoverage{g.Group: r.First - 1}
+			if errors.Is(t.cause, drive.ErrRaftLog) {
+				coverage = nil
+			}
+			if err := status.CheckDispensable(g.Group, t.drive, coverage); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // groupStatus returns the status of the groups on all nodes. It is empty before Start.

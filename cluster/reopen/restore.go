@@ -51,7 +51,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 		}
 	}
 	defer t.waitReason.Store(nil)
-	if failure := old.Failed(); failure != nil && !old.IsOutOfSpace() { // a full drive waits for free space instead
+	if failure := cmp.Or(old.Failed(), old.KeptDamage()); failure != nil && !old.IsOutOfSpace() { // a full drive waits for free space instead
 		repeats := o.repeatedFailures(t.drive)
 		defer o.recordRecovery(t.drive, repeats)
 		if drive.IsDamage(failure) || drive.SuggestsDamage(failure) && repeats >= maxUnverifiedReopens {
@@ -220,7 +220,7 @@ func (o *Opener) checkSafeToClose(ctx context.Context, t *recoveryTask) error {
 		}
 		t.nextGroup = (t.nextGroup + 1) % (meta.DefaultGroups + 1)
 	}
-	return nil
+	return o.checkSoleVoters(ctx, t)
 }
 
 // reopen takes a drive out of service, closes it, opens it again and returns it to service. On

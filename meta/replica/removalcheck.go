@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/internal/id"
@@ -102,7 +103,9 @@ func (l *loop) approveRemoval(r *replica, drive id.Drive) string {
 				ready++
 			}
 		}
-		if member = member || here; here && ready <= len(voters)/2 {
+		// A sole voter can never be spared, but a standby can refill it after a short outage.
+		refillable := len(voters) == 1 && slices.ContainsFunc(v.Members, func(m MemberStatus) bool { return m.IsCaughtUpStandby() })
+		if member = member || here; here && ready <= len(voters)/2 && !refillable {
 			return fmt.Sprintf("group %d has only %d of %d replicas healthy on other drives, and needs more than half", r.group, ready, len(voters))
 		}
 	}

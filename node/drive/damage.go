@@ -18,8 +18,8 @@ import (
 var (
 	// errBadSector marks a read that keeps failing although the rest of the disk works.
 	errBadSector = errors.New("bad sector")
-	// errRaftLog marks damage that is in the Raft log rather than in the database.
-	errRaftLog = errors.New("damaged raft log")
+	// ErrRaftLog marks damage that is in the Raft log rather than in the database.
+	ErrRaftLog = errors.New("damaged raft log")
 )
 
 // A read that fails is repeated up to rereads times, rereadDelay apart, before the failure is
@@ -44,6 +44,7 @@ func (d *Drive) readConfirmed(ctx context.Context, read func() error) error {
 			return err
 		}
 		if attempt == rereads {
+			d.recordReadError(err)
 			return fmt.Errorf("%w: %w", errBadSector, err)
 		}
 		if err := sleep(ctx, rereadDelay); err != nil {
@@ -60,7 +61,7 @@ func (d *Drive) VerifyMetadata(ctx context.Context) error {
 		return err
 	}
 	if err = d.readConfirmed(ctx, func() error { return d.VerifyRaftLog(ctx) }); IsDamage(err) {
-		return fmt.Errorf("%w: %w", errRaftLog, err)
+		return fmt.Errorf("%w: %w", ErrRaftLog, err)
 	}
 	return err
 }

@@ -33,7 +33,7 @@ func (d *Drive) openBadger(ctx context.Context) error {
 	if d.fresh && hasTables { // Badger would delete the tables
 		return d.replaceBadger(ctx, kind.New(kind.Corrupt, "drive: the manifest of the database is missing"))
 	}
-	if hasTables && d.cfg.Suspect != nil && !errors.Is(d.cfg.Suspect, errRaftLog) {
+	if hasTables && d.cfg.Suspect != nil && !errors.Is(d.cfg.Suspect, ErrRaftLog) {
 		err := d.readConfirmed(ctx, func() error { return verifyTables(ctx, dir, scrubVerifyRate, nil) })
 		if IsDamage(err) {
 			if err = d.replaceBadger(ctx, err); !errors.Is(err, ErrIndispensable) {

@@ -85,7 +85,7 @@ func (d *Drive) ResetRaftLog() error {
 	if !IsDamage(err) {
 		return cmp.Or(err, errors.New("drive: the raft log is readable again"))
 	}
-	return d.setAside(ctx, raftName, fmt.Errorf("%w: %w", errRaftLog, err))
+	return d.setAside(ctx, raftName, fmt.Errorf("%w: %w", ErrRaftLog, err))
 }
 
 // WasRepaired reports whether this instance of the drive has set aside damaged metadata.

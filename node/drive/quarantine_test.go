@@ -2,6 +2,7 @@ package drive
 
 import (
 	"errors"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -71,7 +72,7 @@ func TestOnlyPersistentReadErrorIsDamage(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			disk := vfs.NewFaulty(vfs.OS{}, func(vfs.Call) vfs.Fault { return vfs.Fault{Err: c.diskErr} })
-			d := &Drive{cfg: Config{FS: disk, Path: vfstest.MemoryDir(t)}}
+			d := &Drive{log: slog.New(slog.DiscardHandler), cfg: Config{FS: disk, Path: vfstest.MemoryDir(t)}}
 			err := d.readConfirmed(t.Context(), func() error {
 				if c.failures--; c.failures >= 0 {
 					return vfs.ErrUnreadable

@@ -100,7 +100,7 @@ func (d *Drive) ResumeRaftLog(acceptSummary func(summary []byte) error) *log.Log
 	defer d.raftMu.Unlock()
 	before := d.lastShutdown
 	d.lastShutdown = shutdownMarker{}
-	if before.raftSummary == nil || d.raft != nil || errors.Is(d.cfg.Suspect, errRaftLog) {
+	if before.raftSummary == nil || d.raft != nil || errors.Is(d.cfg.Suspect, ErrRaftLog) {
 		return nil
 	}
 	err := acceptSummary(before.raftSummary)

@@ -80,8 +80,8 @@ func overwriteFile(t *testing.T, path string, content []byte) {
 	}
 }
 
-// Corruption in a log that was not replayed must be reported, and the next Open must replay the
-// log.
+// Corruption in a log that was not replayed must be reported. Only a repair may replay the log: an
+// ordinary restart would lose a drive that still works and may be the only one.
 func TestUnreadRaftLogIsVerifiedLater(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(vfstest.MemoryDir(t))
@@ -96,6 +96,13 @@ func TestUnreadRaftLogIsVerifiedLater(t *testing.T) {
 	if err := <-reported; !kind.Is(err, kind.Corrupt) {
 		t.Errorf("reported error: %v", err)
 	}
+	d.SetRaftSummary([]byte("all is well"))
+	closeDrive(t, d)
+	cfg.OnReopenNeeded = nil
+	if d = open(t, cfg); resumedSummary(d) == "" {
+		t.Error("the log was not resumed after an ordinary restart")
+	}
+	cfg.Suspect = d.VerifyMetadata(t.Context())
 	d.SetRaftSummary([]byte("all is well"))
 	closeDrive(t, d)
 	d = open(t, cfg)

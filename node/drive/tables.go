@@ -31,7 +31,6 @@ func (d *Drive) VerifyRaftLog(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return kind.Wrap(kind.Canceled, ctx.Err(), "drive: verify raft log")
 	case errors.Is(err, log.ErrCorrupt):
-		d.raftCorrupt.Store(true) // force the next Open to replay the log
 		return kind.Wrap(kind.Corrupt, err, "drive: raft log of %s", d.cfg.Path)
 	case err != nil:
 		return fmt.Errorf("drive: verify raft log of %s: %w", d.cfg.Path, err)
