@@ -9,6 +9,7 @@ import (
 	"iter"
 	"slices"
 	"sort"
+	"sync"
 	"sync/atomic"
 
 	"holdfast/internal/vfs"
@@ -46,6 +47,48 @@ type database struct {
 	// runs partitions the files. The files of a run are sorted and do not overlap.
 	runs        [][]*sortedFile
 	firstDamage atomic.Pointer[error]
+	indexCache  cache[*sortedFile, []block]
+	blockCache  cache[blockID, []row]
+}
+
+type blockID struct {
+	file   *sortedFile
+	offset int64
+}
+
+// maxCacheEntries limits each cache of a database. Most lookups are in key order, so a few entries
+// per run are enough.
+const maxCacheEntries = 64
+
+// cache holds recently loaded values, and is emptied when it is full.
+type cache[K comparable, V any] struct {
+	mu     sync.Mutex
+	values map[K]V
+}
+
+// get returns an error only if it calls load. It also caches the value of a failed load, because a
+// disk can take seconds to fail each read.
+func (c *cache[K, V]) get(key K, load func() (V, error)) (value V, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if value, ok := c.values[key]; ok {
+		return value, nil
+	}
+	if c.values == nil || len(c.values) == maxCacheEntries {
+		c.values = make(map[K]V, maxCacheEntries)
+	}
+	c.values[key], err = load()
+	return c.values[key], err
+}
+
+func (db *database) readBlock(f *sortedFile, b block) ([]row, error) {
+	return db.blockCache.get(blockID{f, b.offset}, func() ([]row, error) {
+		data, err := readRange(db.fs, f.path, b.offset, b.length)
+		if err != nil {
+			return nil, err
+		}
+		return f.decode(data, b)
+	})
 }
 
 // recordDamage records that rows may be missing. It does nothing if err is nil.
@@ -96,14 +139,11 @@ func (c *cursor) peek() *row {
 		var err error
 		switch {
 		case len(c.blocks) > 0 && !c.isPastEnd(c.blocks[0].firstKey):
-			var data []byte
-			if data, err = readRange(c.db.fs, c.file.path, c.blocks[0].offset, c.blocks[0].length); err == nil {
-				c.rows, err = c.file.decode(data, c.blocks[0])
-			}
+			c.rows, err = c.db.readBlock(c.file, c.blocks[0])
 			c.blocks, c.rows = c.blocks[1:], c.rows[c.search(len(c.rows), func(i int) []byte { return c.rows[i].key }):]
 		case len(c.files) > 0 && !c.isPastEnd(c.files[0].firstKey):
 			c.file, c.files = c.files[0], c.files[1:]
-			c.blocks, err = c.file.blocks()
+			c.blocks, err = c.db.indexCache.get(c.file, c.file.blocks)
 			c.blocks = c.blocks[max(0, c.search(len(c.blocks), func(i int) []byte { return c.blocks[i].firstKey })-1):]
 		default:
 			return nil

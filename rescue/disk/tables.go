@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"sync"
-	"weak"
 
 	"github.com/dgraph-io/badger/v4"
 	"github.com/dgraph-io/badger/v4/table"
@@ -91,34 +89,13 @@ func (db *database) openTable(path string) *sortedFile {
 		db.recordDamage(path, damage)
 		f.blocks = func() ([]block, error) { return intact, nil }
 	} else {
-		f.blocks = (&tableIndex{fs: db.fs, path: path, fileSize: int64(len(data)), size: indexSize}).blocks
+		// Read the index again on demand, because the indexes of all drives may not fit in memory.
+		size := int64(len(data))
+		f.blocks = func() ([]block, error) {
+			tail, readErr := readRange(db.fs, path, size-int64(indexSize), indexSize)
+			all, _, err := decodeTableIndex(tail, size)
+			return all, cmp.Or(readErr, err)
+		}
 	}
 	return f
-}
-
-// tableIndex reads the index of an intact table on demand, because the indexes of all drives may
-// not fit in memory.
-type tableIndex struct {
-	fs       vfs.FS
-	path     string
-	fileSize int64
-	size     int // in bytes, up to the end of the file
-
-	mu     sync.Mutex
-	cached weak.Pointer[[]block]
-}
-
-func (x *tableIndex) blocks() ([]block, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if cached := x.cached.Value(); cached != nil {
-		return *cached, nil
-	}
-	tail, readErr := readRange(x.fs, x.path, x.fileSize-int64(x.size), x.size)
-	all, _, err := decodeTableIndex(tail, x.fileSize)
-	if err != nil {
-		return nil, cmp.Or(readErr, err)
-	}
-	x.cached = weak.Make(&all)
-	return all, nil
 }
