@@ -166,7 +166,12 @@ func checkSet(ctx context.Context, binary, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error { return s.Check(ctx, c) }); err != nil {
+	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error {
+		if err := s.Check(ctx, c); err != nil || !s.SchemeChange {
+			return err
+		}
+		return s.FinishSchemeChange(ctx, c)
+	}); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	fmt.Printf("%s: verified %d objects, %d uploads and %d responses from release %s\n", path, len(s.Objects), len(s.Uploads), len(s.Answers), s.Release)
