@@ -20,8 +20,9 @@
 //	blobs/       one file per large shard
 //	raft/        the Raft log of the group replicas on this drive
 //	badger/      the shard index and the applied state of the group replicas.
-//	             A file DAMAGED means that corruption was detected in use; the database is not reopened.
-//	             A file MANIFEST-FAILED means that a manifest update failed; the next open removes the update.
+//	             MANIFEST is replaced atomically. It holds one record in Badger's format, with the
+//	             extra protobuf field 1000 set to 1. Only releases up to 0.4.0 create the files DAMAGED
+//	             (the database is not reopened) and MANIFEST-FAILED (the next open removes the last update).
 //	lost-shards  exists once part of the shard log has been lost. It is empty until a scrub has identified
 //	             the lost shards, and then holds SEGMENT:OFFSET, the end of the last lost range scrubbed.
 //	read-errors  JSON: the locations of recent failed reads, each with the time of its first failure
