@@ -32,8 +32,8 @@ build:
 
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
-check: PARTS := fmt lint vulns console integration race clients faults media receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := test limits faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose
+check: PARTS := fmt lint vulns console test integration race clients faults media receivers bytes walk worst cluster sites rescue rolling
+check-long: PARTS := limits faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -56,8 +56,8 @@ timed-%:
 test:
 	go test ./...
 
-# Includes every test of `make test`. Many of these tests wait for timeouts and elections, so more of
-# them run in parallel than a small machine has cores.
+# Many of these tests wait for timeouts and elections, so more of them run in parallel than a small
+# machine has cores.
 integration:
 	go test -tags integration -parallel 4 -timeout 30m ./... $(SCRIPTS)
 
