@@ -271,10 +271,10 @@ func (t *mediaTest) sustainFault(ctx context.Context, round *mediaRound) error {
 // checkDrives verifies that the reported redundancy exists on the disks, and not only in the page
 // cache.
 func (t *mediaTest) checkDrives(ctx context.Context) error {
-	if err := t.operator.supervise(ctx, t.operator.awaitHealthy); err != nil {
+	if _, err := t.fleet.runAdmin(ctx, "rebalance", "pause"); err != nil { // a replica move would look like damage
 		return err
 	}
-	if _, err := t.fleet.waitRebalanced(ctx, redundancyTimeout, time.Second); err != nil {
+	if err := t.operator.supervise(ctx, t.operator.awaitHealthy); err != nil {
 		return err
 	}
 	if err := t.fleet.forEachNode((*member).stop); err != nil {

@@ -55,10 +55,11 @@ func selectMediaFaults(words string, drives int) []mediaFault {
 }
 
 // badSectorsPerDrive is high enough that most rounds hit a sector with live data.
-const badSectorsPerDrive = 4
+const badSectorsPerDrive = 8
 
 // badSectors makes random sectors of shards, Raft logs and database files unreadable.
 func badSectors(r *mediaRound, drive string) (fault disk.Fault) {
+	fmt.Printf("  sectors of %s:", drive)
 	for range badSectorsPerDrive {
 		files := disk.Files(filepath.Join(drive, []string{"shards", "blobs", "raft", "badger"}[r.rand.IntN(4)]))
 		if len(files) == 0 {
@@ -68,9 +69,10 @@ func badSectors(r *mediaRound, drive string) (fault disk.Fault) {
 		if sectors := disk.Sectors(path); len(sectors) > 0 {
 			n := r.rand.IntN(len(sectors))
 			fault.Unreadable = append(fault.Unreadable, sectors[n])
-			fmt.Printf("  sector %d of %s\n", n, path)
+			fmt.Printf(" %s:%d", strings.TrimPrefix(path, drive+"/"), n)
 		}
 	}
+	fmt.Println()
 	return fault
 }
 

@@ -123,7 +123,7 @@ func (o *mediaOperator) awaitHealthy(ctx context.Context) error {
 		}
 		polls++
 		if problem = o.fleet.redundancyProblem(); problem == "" && polls == healthyPolls {
-			problem = o.driveProblem(ctx)
+			problem = o.statusProblem(ctx)
 		}
 		if problem != "" {
 			polls = 0
@@ -132,10 +132,15 @@ func (o *mediaOperator) awaitHealthy(ctx context.Context) error {
 	return nil
 }
 
-func (o *mediaOperator) driveProblem(ctx context.Context) string {
+func (o *mediaOperator) statusProblem(ctx context.Context) string {
 	status, err := o.fleet.status(ctx)
 	if err != nil {
 		return err.Error()
+	}
+	for _, g := range status.Groups {
+		if g.Joint || g.Replicas != g.Members {
+			return fmt.Sprintf("a replica of group %d is being moved: %+v", g.Number, g)
+		}
 	}
 	inService := 0
 	for _, d := range status.Drives {
