@@ -43,7 +43,9 @@ type testDrive struct {
 	dir string
 }
 
-func (d testDrive) UseDirectory(_ int64, use func(vfs.FS, string) error) error { return use(d.fs, d.dir) }
+func (d testDrive) UseDirectory(_ int64, use func(vfs.FS, string) error) error {
+	return use(d.fs, d.dir)
+}
 
 type testConn struct {
 	grpc.ClientConnInterface

@@ -16,7 +16,6 @@ import (
 	"syscall"
 	"time"
 
-
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/scripts/faults/steps"
