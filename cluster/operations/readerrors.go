@@ -3,6 +3,7 @@ package operations
 import (
 	"fmt"
 
+	"holdfast/internal/plaintext"
 	"holdfast/node"
 )
 
@@ -16,7 +17,7 @@ func readErrorNotes(drives []DriveStatus) (notes []string) {
 		if d := &drives[i]; d.State == StateActive && d.ReadErrors >= drainAdviceReadErrors {
 			notes = append(notes, fmt.Sprintf("drive %s on node %s had %d read errors in the last %d days, so its disk may be failing. "+
 				"Add a replacement if necessary, and run `holdfast admin drive drain %s --wait`",
-				d.Path, d.NodeName, d.ReadErrors, node.ReadErrorDays, d.ID[:shortIDLen]))
+				d.Path, d.NodeName, d.ReadErrors, node.ReadErrorDays, plaintext.ShellWord(d.ID[:shortIDLen], "DRIVE")))
 		}
 	}
 	return notes

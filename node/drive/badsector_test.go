@@ -241,7 +241,8 @@ func TestScrubFindsDeletedFiles(t *testing.T) {
 	t.Parallel()
 	for _, pattern := range []string{"blobs/*/*[1-6]", "shards/*"} {
 		f := newSectorFixture(t)
-		wantShards(t, f.Drive, f.specs) // caches the handles
+		put(t, f.Drive, f.specs[0], content(f.specs[0], 1)) // starts a segment that has room for more
+		wantShards(t, f.Drive, f.specs)                     // caches the handles
 		paths, _ := filepath.Glob(f.path(pattern))
 		for _, path := range paths {
 			os.Remove(path)

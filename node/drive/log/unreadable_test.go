@@ -82,7 +82,7 @@ func TestSalvageSkipsButKeepsUnreadableRecords(t *testing.T) {
 
 func TestUnreadableWitnessPreventsTruncation(t *testing.T) {
 	cfg, path, records := closedLog(t)
-	last := records[len(records)-2].pos
+	last := records[len(records)-3].pos // the next header is in another page
 	b, _ := os.ReadFile(path(2))
 	b[last.Offset]++
 	os.WriteFile(path(2), b, 0o600)
@@ -95,8 +95,8 @@ func TestUnreadableWitnessPreventsTruncation(t *testing.T) {
 		}
 		return vfs.Fault{}
 	})
-	if _, _, err := tryOpen(cfg, Pos{}); err == nil {
-		t.Fatal("acknowledged records were discarded as a torn write")
+	if _, _, err := tryOpen(cfg, Pos{}); !errors.Is(err, vfs.ErrUnreadable) {
+		t.Fatalf("Open returned %v, want ErrUnreadable", err)
 	}
 }
 
