@@ -53,13 +53,15 @@ run-parts = $(if $(1),echo "running: $(1)"; $(MAKE) --no-print-directory $(2) $(
 timed-%:
 	@start=$$(date +%s); $(MAKE) $* && echo "$* passed in $$(($$(date +%s) - start)) s"
 
+# Many tests wait for timeouts and elections, so more of them run in parallel than a small machine has
+# cores. With the same flags, integration reuses the results of the packages that its tag does not change.
+test integration: export GOFLAGS := $(shell go env GOFLAGS) -parallel=4 -timeout=30m
+
 test:
 	go test ./...
 
-# Many of these tests wait for timeouts and elections, so more of them run in parallel than a small
-# machine has cores.
 integration:
-	go test -tags integration -parallel 4 -timeout 30m ./... $(SCRIPTS)
+	go test -tags integration ./... $(SCRIPTS)
 
 # The tests that call slowtest.EnforceLimits, one at a time.
 LIMIT_GREP = git grep -F -e slowtest.EnforceLimits
