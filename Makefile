@@ -53,15 +53,16 @@ run-parts = $(if $(1),echo "running: $(1)"; $(MAKE) --no-print-directory $(2) $(
 timed-%:
 	@start=$$(date +%s); $(MAKE) $* && echo "$* passed in $$(($$(date +%s) - start)) s"
 
-# Many tests wait for timeouts and elections, so more of them run in parallel than a small machine has
-# cores. With the same flags, integration reuses the results of the packages that its tag does not change.
-test integration: export GOFLAGS := $(shell go env GOFLAGS) -parallel=4 -timeout=30m
-
 test:
 	go test ./...
 
+# The packages whose tests depend on the integration tag. `make test` runs all tests of the others.
+TAGGED = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -lE 'testsupport/slowtest"|^//go:build.*integration' -- '*_test.go' ':!scripts'))))
+
+# Many of these tests wait for timeouts and elections, so more of them run in parallel than a small
+# machine has cores.
 integration:
-	go test -tags integration ./... $(SCRIPTS)
+	go test -tags integration -parallel 4 -timeout 30m $(TAGGED) $(SCRIPTS)
 
 # The tests that call slowtest.EnforceLimits, one at a time.
 LIMIT_GREP = git grep -F -e slowtest.EnforceLimits
