@@ -43,6 +43,7 @@ func allFaults() []fault {
 		{"drive replaced", replaceDrive},
 		{"drive unplugged", unplugDrive},
 		{"I/O errors", ioErrors},
+		{"I/O errors on all", ioErrorsOnAll},
 		{"full disk", fullDisk},
 		{"enospc", noSpaceOnce},
 		{"hanging disk", hangingDisk},
@@ -319,16 +320,21 @@ func plugInDrive(drive string) error {
 	return errors.Join(os.RemoveAll(drive), os.Rename(drive+unpluggedSuffix, drive))
 }
 
-// injectDriveFault applies a fault to a random drive of a running node. After duration, it clears
-// the fault and calls onCleared, unless the process has exited.
-func (c *cluster) injectDriveFault(n *node, description string, s *driveFault, duration time.Duration, onCleared func()) bool {
+// injectDriveFault applies a fault to a random drive of a running node for a random time.
+func (c *cluster) injectDriveFault(n *node, description string, s *driveFault) bool {
+	duration := c.downTime()
+	return c.setDriveFault(n, n.drives()[c.rand.IntN(len(n.data))], description, s, duration)
+}
+
+// setDriveFault applies a fault to drive d of a running node. After duration, it clears the fault,
+// unless the process has exited. The drive must then return to service without a restart.
+func (c *cluster) setDriveFault(n *node, d, description string, s *driveFault, duration time.Duration) bool {
 	n.mu.Lock()
 	l := n.proc
 	n.mu.Unlock()
 	if l == nil || n.readyServer() == nil {
 		return false
 	}
-	d := n.drives()[c.rand.IntN(len(n.data))]
 	c.logEvent("%s of %s %s for %s", filepath.Base(d), n.name, description, duration)
 	l.disk.setFault(d, s)
 	c.schedule(duration, func() {
@@ -338,25 +344,29 @@ func (c *cluster) injectDriveFault(n *node, description string, s *driveFault, d
 		if same {
 			c.logEvent("%s of %s works again", filepath.Base(d), n.name)
 			l.disk.setFault(d, nil)
-			onCleared()
 		}
 	})
 	return true
 }
 
-// ioErrors makes a drive return I/O errors for a while, and then restarts the node as an operator
-// would.
 func ioErrors(c *cluster, n *node) bool {
-	return c.injectDriveFault(n, "returns I/O errors", &driveFault{err: syscall.EIO}, c.downTime(), func() {
-		n.stop()
-		n.start()
-	})
+	return c.injectDriveFault(n, "returns I/O errors", &driveFault{err: syscall.EIO})
+}
+
+func ioErrorsOnAll(c *cluster, _ *node) (started bool) {
+	duration := c.downTime()
+	for _, n := range c.nodes {
+		for _, d := range n.drives() {
+			started = c.setDriveFault(n, d, "returns I/O errors", &driveFault{err: syscall.EIO}, duration) || started
+		}
+	}
+	return started
 }
 
 func fullDisk(c *cluster, n *node) bool {
-	return c.injectDriveFault(n, "is full", &driveFault{full: true}, c.downTime(), func() {})
+	return c.injectDriveFault(n, "is full", &driveFault{full: true})
 }
 
 func hangingDisk(c *cluster, n *node) bool {
-	return c.injectDriveFault(n, "hangs", &driveFault{hung: make(chan struct{})}, c.downTime(), func() {})
+	return c.injectDriveFault(n, "hangs", &driveFault{hung: make(chan struct{})})
 }

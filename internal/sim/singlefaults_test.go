@@ -72,9 +72,8 @@ func failDrive(c *cluster, n *node) bool {
 	if now := c.replicasOn(n, d); now < replicas/2 && time.Since(began) < c.repairAfter {
 		c.t.Errorf("%s had %d metadata replicas, and %d after %s: they were moved although it may come back", d, replicas, now, time.Since(began))
 	}
-	c.logEvent("%s restarts", n.name)
-	n.stop()
-	n.start()
+	c.logEvent("%s of %s works again", filepath.Base(d), n.name)
+	n.proc.disk.setFault(d, nil)
 	return true
 }
 
