@@ -29,6 +29,8 @@ const (
 	// Objects of inlineBytes fill the Raft logs and the tables, and objects of shardedBytes fill the
 	// shard logs.
 	inlineBytes, shardedBytes = 8000, 12_000
+	// raftSegments is a number of segments that exceeds the size limit of a Raft log.
+	raftSegments = 10
 	// concurrency is high so that many writes share each sync.
 	concurrency = 32
 	// roundPause gives compaction and truncation time to catch up.
@@ -59,6 +61,7 @@ func Age(ctx context.Context, put PutFunc, data, metadata []string) error {
 		drives []string
 	}{
 		{write(shardedBytes), checkSegmentFilled(data), data},
+		{write(inlineBytes), checkRaftLogFilled, metadata},
 		{write(inlineBytes), checkLevels, metadata},
 		{idle, checkSegmentRemoved("raft"), metadata},
 		{idle, checkSegmentRemoved("shards"), data},
@@ -122,6 +125,13 @@ func checkSegmentFilled(drives []string) func(drive string) error {
 		}
 		return nil
 	}
+}
+
+func checkRaftLogFilled(drive string) error {
+	if _, newest := listSegments(drive, "raft"); newest < raftSegments {
+		return fmt.Errorf("the Raft log of %s has reached segment %d, want %d", drive, newest, raftSegments)
+	}
+	return nil
 }
 
 func checkSegmentRemoved(log string) func(drive string) error {
