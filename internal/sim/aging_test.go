@@ -15,6 +15,7 @@ import (
 func (c *cluster) formAgedCluster() {
 	c.aged = true
 	c.formCluster()
+	c.awaitMetadataPlacement()
 	var data, metadata []string
 	for _, n := range c.nodes {
 		d, m := n.drivesByRole()

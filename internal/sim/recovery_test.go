@@ -82,12 +82,7 @@ func (c *cluster) verify() {
 		}
 	}
 	// Groups have different numbers of voters until they have all moved to the metadata drives.
-	if *withMetadataDrives && !c.await(recoveryTimeout, func() bool {
-		s := c.status()
-		return s != nil && s.Rebalance.Surveyed && s.Rebalance.LeftReplicas == 0 && s.Metadata != nil && s.Metadata.GroupsMoving == 0
-	}) {
-		c.t.Errorf("the replicas have not moved to the metadata drives: %s", c.describeProblems())
-	}
+	c.awaitMetadataPlacement()
 	// Pause rebalancing, so that the check does not catch a replica in the middle of a move.
 	if _, err := c.anyServer().Operator.PauseRebalance(c.t.Context()); err != nil {
 		c.t.Error(err)
@@ -111,4 +106,14 @@ func (c *cluster) verify() {
 		c.t.Errorf("on the drives: %v", err)
 	}
 	c.logEvent("%d writes acknowledged, %d not; %d shards and %d replicas verified", c.ledger.acked.Load(), c.ledger.failed.Load(), report.Shards, report.Replicas)
+}
+
+// awaitMetadataPlacement waits until the replicas have moved to the metadata drives, if there are any.
+func (c *cluster) awaitMetadataPlacement() {
+	if *withMetadataDrives && !c.await(recoveryTimeout, func() bool {
+		s := c.status()
+		return s != nil && s.Rebalance.Surveyed && s.Rebalance.LeftReplicas == 0 && s.Metadata != nil && s.Metadata.GroupsMoving == 0
+	}) {
+		c.t.Errorf("the replicas have not moved to the metadata drives: %s", c.describeProblems())
+	}
 }

@@ -88,13 +88,18 @@ func (t *ssdTest) execute(ctx context.Context, net *netns.Net, dir string) (err 
 	for _, m := range f.members {
 		m.metadata = filepath.Join(m.dir, "ssd")
 	}
-	if err := f.formAgedCluster(ctx); err != nil {
+	f.smallLimits = true
+	if err := f.formCluster(ctx); err != nil {
 		return fmt.Errorf("form cluster: %w", err)
 	}
 	if t.load, err = load.New(ctx, load.Config{Fronts: f.fronts, Bucket: "ledger", Seed: t.options.seed, Writers: 3, Gap: 100 * time.Millisecond, LargePercent: 2}); err != nil {
 		return err
 	}
 	if err := t.runUnderLoad(ctx, "the replicas move to the metadata drives", t.awaitPlacement); err != nil {
+		return err
+	}
+	f.smallLimits = false // takes effect at the restart
+	if err := f.age(ctx); err != nil {
 		return err
 	}
 	if len(f.members) > 1 { // a single node has only one metadata drive
