@@ -3,6 +3,7 @@ package repair
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"holdfast/internal/testsupport/nodetest"
@@ -87,20 +88,22 @@ func TestReadableLostDrivesAreUsedForVerification(t *testing.T) {
 }
 
 // Five shards agree on corrupt data, because one was rebuilt from a corrupt source while the sixth
-// was offline.
+// was offline. The fake clock keeps reads from skipping a corrupt shard whose drive seems slow.
 func TestMD5OverridesShardMajority(t *testing.T) {
-	w, away := setupUnverifiableRebuild(t)
-	w.advanceMonitor(w.repair, 2*w.repair.cfg.RepairAfter)
-	w.repair.runIteration(t.Context())
-	away.SetOffline(false)
-	w.layout.updateDrive(away.Status().ID, setOnline)
-	for g := range w.meta.Groups() {
-		x, err := w.engine.VerifyObjects(t.Context(), g+1, io.Discard, func(float64) {})
-		if err != nil || x.Damaged > 0 {
-			t.Errorf("%+v, %v: want no damage with four intact shards of six", x, err)
+	synctest.Test(t, func(t *testing.T) {
+		w, away := setupUnverifiableRebuild(t)
+		w.advanceMonitor(w.repair, 2*w.repair.cfg.RepairAfter)
+		w.repair.runIteration(t.Context())
+		away.SetOffline(false)
+		w.layout.updateDrive(away.Status().ID, setOnline)
+		for g := range w.meta.Groups() {
+			x, err := w.engine.VerifyObjects(t.Context(), g+1, io.Discard, func(float64) {})
+			if err != nil || x.Damaged > 0 {
+				t.Errorf("%+v, %v: want no damage with four intact shards of six", x, err)
+			}
 		}
-	}
-	w.readAll()
+		w.readAll()
+	})
 }
 
 // A drive is offline for so long that shards are rebuilt without it, from a corrupt source. It then
