@@ -23,9 +23,12 @@ type generatedGroup struct {
 	beforePage    func(served uint64)
 }
 
-func (g *generatedGroup) Query(context.Context, uint32, *metapb.Query) (*metapb.Answer, error) {
-	g.beforePage(g.next)
+func (g *generatedGroup) Query(_ context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
 	a := &metapb.Answer{}
+	if q.GetScanData() == nil {
+		return a, nil
+	}
+	g.beforePage(g.next)
 	for ; len(a.Data) < shardmove.PageSize && g.next < g.records; g.next++ {
 		a.Data = append(a.Data, &metapb.DataRecord{DataId: binary.BigEndian.AppendUint64([]byte{0, 0, 0, 1, 0, 0, 0, 0}, g.next), Placement: g.placement})
 	}

@@ -85,6 +85,7 @@ func openRealClusterWithLimits(t testing.TB, dir string, drives, factor int, gro
 	for i := range drives {
 		d, err := drive.Open(t.Context(), drive.Config{
 			Path: filepath.Join(dir, fmt.Sprint("d", i)), Cluster: id.Cluster{1}, Create: true, FS: countingFS{vfs.OS{}, &c.syncs}, SegmentBytes: segmentBytes,
+			CheckDispensable: func(context.Context, drive.Damage) error { return nil }, // the tests damage only one drive
 		})
 		if err != nil {
 			t.Fatal(err)

@@ -56,9 +56,12 @@ func TestHiddenQuotaTakesOnlyTheDriveOffline(t *testing.T) {
 	check(t, b.SetHiddenQuota(1<<30))
 	check(t, d.WaitForSpace(t.Context()))
 	pollUntil(t, "the drive is closed", func() bool { return !errors.Is(d.Close(), ErrStillOpen) })
-	check(t, d.db.Err())
 	d = open(t, cfg)
 	defer closeDrive(t, d)
+	check(t, d.KeptDamage())
+	if d.WasRepaired() {
+		t.Errorf("the full disk damaged the database: %v", d.Quarantined())
+	}
 	for n := range records {
 		wantRecord(t, d, n, true)
 	}
