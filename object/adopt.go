@@ -232,6 +232,7 @@ func (e *Engine) commitAdoption(ctx context.Context, t target, a *Adoption, m *m
 		return err
 	}
 	m.Etag, m.ModifiedMs, m.Replication = a.ETag, a.Modified.UnixMilli(), a.replicationStatus(t)
+	t.admission = a.keyAdmission(nil)
 	cmd := e.newCommand(t)
 	if e.protocolLevel() >= release.Replication { // see the handling of Fill in package fsm
 		cmd.Needs = max(cmd.Needs, uint32(a.requiredLevel()))
@@ -275,6 +276,7 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond
 	}
 	defer key.Zero()
 	u := e.newAdoptionUpload(a, upload, envelope, AdoptionInitiator)
+	t.admission = a.keyAdmission(nil)
 	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: u}}
 	if _, err := e.commit(ctx, t, cmd); err != nil {
@@ -335,7 +337,7 @@ func (e *Engine) completeAdoptionUpload(ctx context.Context, t target, a *Adopti
 	if t, err = e.refreshEvents(ctx, t, a.Events); err != nil {
 		return err
 	}
-	complete.Replication = a.replicationStatus(t)
+	complete.Replication, t.admission = a.replicationStatus(t), a.keyAdmission(u)
 	cmd, modifiedMs := e.newBackdatedCommand(t, a)
 	complete.ModifiedMs = modifiedMs
 	cmd.Op = &metapb.Command_CompleteUpload{CompleteUpload: complete}

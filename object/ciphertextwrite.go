@@ -72,8 +72,8 @@ func (e *Engine) acceptSealed(ctx context.Context, t target, a *Adoption) (missi
 	return 0, e.adopt(ctx, t, a)
 }
 
-// admitEnvelope binds the envelope of a.Sealed to the local version, and applies the bucket's
-// policy on registered keys. An import is exempt, because it copies versions that already exist.
+// admitEnvelope binds the envelope of a.Sealed to the local version, and checks its key name before
+// any data is received.
 func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*metapb.Envelope, error) {
 	d := a.Sealed
 	if level, err := e.awaitLevel(ctx, release.CiphertextReplication); err != nil {
@@ -93,14 +93,8 @@ func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*met
 	}
 	env := &metapb.Envelope{Version: bound.Version, Salt: bound.Salt, WrappedKey: bound.WrappedKey, Commitment: bound.Commitment,
 		OriginBucket: bound.OriginBucket, BindingTag: bound.BindingTag, RewrappedMs: d.RewrappedMs}
-	switch err = e.admitReplicaKey(ctx, t, d.KeyName, env); {
-	case !kind.Is(err, kind.AccessDenied):
-	case a.replica || a.restore:
-		err = errVersionRejected(err)
-	default:
-		err = nil
-	}
-	return env, err
+	t.admission = a.keyAdmission(nil)
+	return env, e.admitReplicaKey(ctx, t, d.KeyName, env)
 }
 
 // errVersionRejected converts an access denial into an error that affects only one version. The

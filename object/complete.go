@@ -74,10 +74,8 @@ func (e *Engine) tryCompleteUpload(ctx context.Context, r CompleteRequest) (PutR
 	if complete.Checksum, sum, err = e.computeUploadChecksum(u, chosen, &r, key); err != nil {
 		return PutResult{}, err
 	}
-	if t, err = e.refreshTarget(ctx, t, r.Events); err == nil {
-		err = e.checkKeyMayComplete(ctx, t, u, r.Customer)
-	}
-	if err != nil {
+	t.admission = keyAdmission{key: r.Customer, upload: u}
+	if t, err = e.refreshTarget(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
 	if err := preview(t); err != nil {

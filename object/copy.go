@@ -122,9 +122,7 @@ func (e *Engine) copyMetadataOnly(ctx context.Context, t target, src resolvedVer
 	if t, err = e.refreshTarget(ctx, t, r.Events); err != nil {
 		return PutResult{}, err
 	}
-	if err := e.checkKeyMayWrite(ctx, t, m.Envelope, r.Customer); err != nil {
-		return PutResult{}, err
-	}
+	t.admission.key = r.Customer
 	if err := beforeCommit(t); err != nil {
 		return PutResult{}, err
 	}

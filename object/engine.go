@@ -163,6 +163,8 @@ type target struct {
 	order metapb.Order
 	// quota is the bucket's quota in bytes, or 0 if it has none.
 	quota uint64
+	// admission determines how the SSE-C key of a write is checked.
+	admission keyAdmission
 }
 
 func (e *Engine) resolveTarget(ctx context.Context, bucket, key string) (target, error) {
@@ -227,15 +229,17 @@ func (t *target) annotateCommand(cmd *metapb.Command) {
 }
 
 // maxCommitAttempts limits the attempts to commit a command. A command is retried if its bucket is
-// being deleted, or if the version changed during a key rewrap.
+// being deleted, if the version that it read has changed, or if the key fence rejects it.
 const maxCommitAttempts = 5
 
 // commit proposes a command for a key. The command fails with kind.NoSuchBucket if the key's group
 // has closed the bucket in order to delete it. In that case commit retries if the bucket still
 // exists, because the deletion may have been canceled or interrupted by a crash.
+//
+// Every command that stores an envelope must be proposed through commit. See admitCommand.
 func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*metapb.Result, error) {
 	for try := 1; ; try++ {
-		res, err := e.cfg.Metadata.Apply(ctx, t.group, cmd)
+		res, err := e.proposeAdmitted(ctx, t, cmd)
 		if kind.Is(err, kind.Unavailable) {
 			res, err = e.resolveOutcome(ctx, t, cmd, err)
 		}

@@ -30,6 +30,7 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 	if err != nil {
 		return PutResult{}, err
 	}
+	t.admission.key = r.Customer
 	objectKey, envelope, err := e.newWriteEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
 	if err != nil {
 		return PutResult{}, err
@@ -56,9 +57,6 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 		return PutResult{}, err
 	}
 	if t, err = e.refreshTarget(ctx, t, r.Events); err == nil {
-		err = e.checkKeyMayWrite(ctx, t, envelope, r.Customer)
-	}
-	if err == nil {
 		err = beforeCommit(t)
 	}
 	if err != nil {

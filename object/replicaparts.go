@@ -139,6 +139,7 @@ func (e *Engine) createReplicaUpload(ctx context.Context, t target, a *Adoption)
 		return err
 	}
 	key.Zero()
+	t.admission = a.keyAdmission(nil)
 	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: e.newAdoptionUpload(a, upload, envelope, ReplicationInitiator)}}
 	_, err = e.commit(ctx, t, cmd)

@@ -70,6 +70,7 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 	if err != nil {
 		return Info{}, err
 	}
+	t.admission.key = r.NewKey
 	if m, err = e.commitEnvelope(ctx, t, m, env); err != nil {
 		return Info{}, err
 	}
@@ -115,7 +116,7 @@ func (e *Engine) rewrapEnvelope(ctx context.Context, t target, m *metapb.Manifes
 	if !r.OldKey.Equal(r.NewKey) {
 		env.RewrappedMs = max(env.RewrappedMs, e.cfg.Now().UnixMilli())
 	}
-	return env, e.checkKeyMayWrite(ctx, t, env, nil)
+	return env, nil
 }
 
 // opensEnvelope reports whether key decrypts env, the envelope of the given version of t. It

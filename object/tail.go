@@ -25,6 +25,7 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	if err != nil {
 		return PutResult{}, err
 	}
+	t.admission.key = r.Customer
 	objectKey, envelope, err := e.newWriteEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
 	if err != nil {
 		return PutResult{}, err
@@ -50,9 +51,6 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 	}
 	if err == nil {
 		t, err = e.refreshTarget(ctx, t, r.Events)
-	}
-	if err == nil {
-		err = e.checkKeyMayWrite(ctx, t, envelope, r.Customer)
 	}
 	if err != nil {
 		for _, s := range pieces {

@@ -28,7 +28,8 @@ func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (Uploa
 		return UploadInfo{}, err
 	}
 	version := id.Version(upload)
-	key, envelope, err := e.newWriteEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
+	t.admission.key = r.Customer
+	key, envelope, err := e.newEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
 	if err != nil {
 		return UploadInfo{}, err
 	}
@@ -121,7 +122,8 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 		return PartInfo{}, nil, err
 	}
 	defer key.Zero()
-	if err := e.checkKeyMayWrite(ctx, t, u.Envelope, r.Customer); err != nil {
+	t.admission.key = r.Customer
+	if err := e.precheckKey(ctx, t, u.Envelope); err != nil {
 		return PartInfo{}, nil, err
 	}
 	if err := onPreview.report(Preview{SSE: sseFromEnvelope(u.Envelope)}); err != nil {

@@ -115,12 +115,18 @@ const (
 	// ReplicaTies is the level at which two clusters converge even if both change the tags or locks of
 	// a version in the same millisecond.
 	ReplicaTies Level = 4
+	// KeyFences is the level at which a group can reject SSE-C envelopes that were checked against an
+	// outdated list of registered keys.
+	KeyFences Level = 5
+	// AtomicRotation is the level at which a group rejects a key rotation, or a copy of an object onto
+	// itself, if the version that it read has been superseded or rotated.
+	AtomicRotation Level = 5
 )
 
 // The range of levels that this program supports.
 const (
 	minLevel = Base
-	maxLevel = ExtendedChecksums
+	maxLevel = KeyFences
 )
 
 // Range is an inclusive range of protocol levels.

@@ -105,6 +105,8 @@ func (a *applier) dispatch() (*metapb.Result, error) {
 		return a.openBucket(op.OpenBucket)
 	case *metapb.Command_GrantQuota:
 		return a.grantQuota(op.GrantQuota)
+	case *metapb.Command_FenceKeys:
+		return a.fenceKeys(op.FenceKeys)
 	case *metapb.Command_PostEvents:
 		return a.postEvents(op.PostEvents)
 	case *metapb.Command_NoteReplicated:
@@ -115,6 +117,9 @@ func (a *applier) dispatch() (*metapb.Result, error) {
 	}
 	if err := checkOutgoing(a.cmd.Outgoing); err != nil {
 		return nil, err
+	}
+	if res, err := a.checkKeyFence(a.cmd.NewEnvelope()); res != nil || err != nil {
+		return res, err
 	}
 	a.current = currentKey(a.cmd.Bucket, a.cmd.Key)
 	a.object = a.current[1:]

@@ -41,6 +41,9 @@ func (a *applier) closeBucket(c *metapb.CloseBucket) (*metapb.Result, error) {
 		if err := a.s.Delete(usageKey(a.cmd.Bucket)); err != nil {
 			return nil, err
 		}
+		if err := a.s.Delete(keyFenceKey(a.cmd.Bucket)); err != nil {
+			return nil, err
+		}
 	}
 	for _, key := range uploads[:min(len(uploads), closeBatch)] {
 		if err := a.discardUpload(key, key[len(key)-id.Size:]); err != nil {

@@ -32,6 +32,9 @@ func (a *applier) completeUpload(c *metapb.CompleteUpload) (*metapb.Result, erro
 	if !ok {
 		return a.findCompletedUpload(cur, c)
 	}
+	if res, err := a.checkKeyFence(u.Envelope); res != nil || err != nil {
+		return res, err
+	}
 	stored, _, err := readParts(a.s, c.UploadId, 0, maxParts)
 	if err != nil {
 		return nil, err

@@ -38,3 +38,23 @@ func checkCondition(c *metapb.Condition, cur *metapb.Current) error {
 	}
 	return nil
 }
+
+// checkSource returns Conflict if the source of a copy of an object onto itself has changed since
+// it was read. The copy would otherwise undo a key rotation. cur is the key's current version.
+func (a *applier) checkSource(c *metapb.SourceCondition, cur *metapb.Current) error {
+	if c == nil {
+		return nil
+	}
+	sequence, ok, err := findVersion(a.s, a.object, cur, c.VersionId)
+	if err != nil {
+		return err
+	}
+	if !ok || c.Current && sequence != cur.Sequence {
+		return reject(kind.Conflict, "the source version has been replaced or deleted")
+	}
+	source, err := loadManifestRecord(a.s, a.object, sequence)
+	if err == nil && !bytes.Equal(source.Envelope.GetSalt(), c.Salt) {
+		err = reject(kind.Conflict, "the source version's envelope has changed")
+	}
+	return err
+}

@@ -44,6 +44,7 @@
 //	| 'w' | BUCKET | writer                     | Usage of one writer                         |
 //	| 'x' | BUCKET                              | closed to writes: the turn (8) that closed  |
 //	|     |                                     | it, or 01 if closed by an older release     |
+//	| 'f' | BUCKET                              | key fence: a revision (8) of the bucket     |
 //	| 'z' | raft index (8)  | number (4)        | Release: references still to be dropped     |
 //	| 'Z' |                                     | number of 'z' records (8); absent if none   |
 //	| 'o' | BUCKET | target 00 position (8)     | Event that has not been delivered yet       |
@@ -100,6 +101,13 @@
 // requests a bypass. Apply enforces these rules using the command's timestamp, and treats an
 // unknown lock mode as protected. It skips the checks if the locked flag in the Current record is
 // not set.
+//
+// # Key fences
+//
+// The system group stores a bucket's registered SSE-C keys, so the proposer checks a key and puts
+// the bucket's revision in the command (key_revision). A group rejects a command that stores an
+// SSE-C envelope or completes an SSE-C upload if that revision is below the bucket's key fence. The
+// fence never decreases, and is deleted with the bucket.
 //
 // # Events
 //

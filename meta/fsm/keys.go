@@ -24,6 +24,7 @@ const (
 	tableUsage       = 'U' // bucket → Usage
 	tableWriter      = 'w' // bucket, writer → Usage
 	tableClosed      = 'x' // bucket → mark
+	tableKeyFence    = 'f' // bucket → lowest bucket revision that may admit an SSE-C envelope
 	tableRelease     = 'z' // raft index, number → Release
 	tableBacklog     = 'Z' // → number of Release records
 	tableBucket      = 'B' // name → Bucket

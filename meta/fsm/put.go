@@ -36,6 +36,9 @@ func (a *applier) putVersion(c *metapb.PutVersion) (*metapb.Result, error) {
 	if err := checkCondition(c.Condition, cur); err != nil {
 		return nil, err
 	}
+	if err := a.checkSource(c.IfSource, cur); err != nil {
+		return nil, err
+	}
 	rec := &metapb.Manifest{
 		VersionId: m.VersionId, Size: m.Size, Etag: m.Etag, ModifiedMs: m.ModifiedMs, Parts: m.Parts, Envelope: m.Envelope,
 		Headers: m.Headers, Metadata: m.Metadata, Checksum: m.Checksum, StorageClass: m.StorageClass, Tags: m.Tags, Multipart: m.Multipart,

@@ -20,7 +20,7 @@ func checkRewrap(c *metapb.UpdateVersion) error {
 	if c.Envelope == nil {
 		return nil
 	}
-	alone := &metapb.UpdateVersion{VersionId: c.VersionId, NullVersion: c.NullVersion, Envelope: c.Envelope, IfSalt: c.IfSalt, Replication: c.Replication}
+	alone := &metapb.UpdateVersion{VersionId: c.VersionId, NullVersion: c.NullVersion, Envelope: c.Envelope, IfSalt: c.IfSalt, IfCurrent: c.IfCurrent, Replication: c.Replication}
 	if len(c.Envelope.Salt) == 0 || !proto.Equal(c, alone) {
 		return reject(kind.InvalidArgument, "a new envelope must have a salt, and cannot be combined with other changes")
 	}
@@ -34,7 +34,7 @@ func checkRewrap(c *metapb.UpdateVersion) error {
 // this version's object key, and that it does not overwrite a concurrent rotation. A locked version
 // is rejected regardless of the lock mode, because wrapping its object key with an unknown key
 // would effectively delete the version.
-func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) (changed bool, err error) {
+func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, isCurrent bool, nowMs int64) (changed bool, err error) {
 	switch old := m.Envelope; {
 	case old == nil || (old.Method == 0) != (c.Envelope.Method == 0):
 		return false, reject(kind.InvalidRequest, "the new envelope does not match the version's type of encryption")
@@ -42,6 +42,8 @@ func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, nowMs int64) (
 		return false, nil
 	case !bytes.Equal(old.Salt, c.IfSalt):
 		return false, reject(kind.Conflict, "the version's envelope has changed")
+	case c.IfCurrent && !isCurrent:
+		return false, reject(kind.Conflict, "the current version has changed")
 	case checkUnlocked(m, nowMs, false) != nil:
 		return false, errRewrapLocked
 	}

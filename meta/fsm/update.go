@@ -53,7 +53,7 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	}
 	if c.Envelope == nil {
 		applyUpdate(m, c, exactTies)
-	} else if changed, err := replaceEnvelope(m, c, a.cmd.NowMs); err != nil || !changed {
+	} else if changed, err := replaceEnvelope(m, c, sequence == cur.Sequence, a.cmd.NowMs); err != nil || !changed {
 		m.Parts, m.PartRecords = nil, 0
 		return &metapb.Result{Found: true, Manifest: m}, err
 	}

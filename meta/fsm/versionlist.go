@@ -90,7 +90,7 @@ func decodeVersionEntry(it Iterator, q *metapb.ListVersions) (*metapb.Entry, err
 		e.Details = &metapb.Manifest{Tags: m.Tags, Retention: m.Retention, LegalHold: m.LegalHold, Replication: m.Replication}
 	}
 	if q.Envelopes {
-		e.Details.Envelope = m.Envelope
+		e.Details.Envelope, e.Details.ReplicationError = m.Envelope, m.ReplicationError
 	}
 	return e, nil
 }

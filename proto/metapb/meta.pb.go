@@ -390,7 +390,7 @@ func (x Bucket_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Bucket_State.Descriptor instead.
 func (Bucket_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43, 0}
+	return file_meta_proto_rawDescGZIP(), []int{45, 0}
 }
 
 // A GONE drive is lost or replaced, but records may still reference it. A RETIRED drive is no
@@ -444,7 +444,7 @@ func (x Drive_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drive_State.Descriptor instead.
 func (Drive_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44, 0}
+	return file_meta_proto_rawDescGZIP(), []int{46, 0}
 }
 
 type Node_State int32
@@ -493,7 +493,7 @@ func (x Node_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_State.Descriptor instead.
 func (Node_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45, 0}
+	return file_meta_proto_rawDescGZIP(), []int{47, 0}
 }
 
 // Layout is the erasure coding scheme and geometry of a series of stripes. See package erasure.
@@ -1642,6 +1642,9 @@ type Command struct {
 	// Protocol level required to apply the command (see package internal/release), or 0 for Base. A
 	// replica that does not support the level stops.
 	Needs uint32 `protobuf:"varint,5,opt,name=needs,proto3" json:"needs,omitempty"`
+	// Revision of the bucket whose registered keys admitted the SSE-C envelope that this command
+	// stores. See FenceKeys. Older releases leave it unset, and ignore it.
+	KeyRevision uint64 `protobuf:"varint,6,opt,name=key_revision,json=keyRevision,proto3" json:"key_revision,omitempty"`
 	// Types that are valid to be assigned to Op:
 	//
 	//	*Command_PutVersion
@@ -1661,6 +1664,7 @@ type Command struct {
 	//	*Command_ReserveGenerations
 	//	*Command_SwapLayout
 	//	*Command_CountData
+	//	*Command_FenceKeys
 	//	*Command_CreateBucket
 	//	*Command_MarkBucket
 	//	*Command_DeleteBucket
@@ -1743,6 +1747,13 @@ func (x *Command) GetKey() string {
 func (x *Command) GetNeeds() uint32 {
 	if x != nil {
 		return x.Needs
+	}
+	return 0
+}
+
+func (x *Command) GetKeyRevision() uint64 {
+	if x != nil {
+		return x.KeyRevision
 	}
 	return 0
 }
@@ -1902,6 +1913,15 @@ func (x *Command) GetCountData() *CountData {
 	if x != nil {
 		if x, ok := x.Op.(*Command_CountData); ok {
 			return x.CountData
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetFenceKeys() *FenceKeys {
+	if x != nil {
+		if x, ok := x.Op.(*Command_FenceKeys); ok {
+			return x.FenceKeys
 		}
 	}
 	return nil
@@ -2112,6 +2132,10 @@ type Command_CountData struct {
 	CountData *CountData `protobuf:"bytes,72,opt,name=count_data,json=countData,proto3,oneof"`
 }
 
+type Command_FenceKeys struct {
+	FenceKeys *FenceKeys `protobuf:"bytes,73,opt,name=fence_keys,json=fenceKeys,proto3,oneof"`
+}
+
 type Command_CreateBucket struct {
 	// system group only
 	CreateBucket *CreateBucket `protobuf:"bytes,40,opt,name=create_bucket,json=createBucket,proto3,oneof"`
@@ -2203,6 +2227,8 @@ func (*Command_SwapLayout) isCommand_Op() {}
 
 func (*Command_CountData) isCommand_Op() {}
 
+func (*Command_FenceKeys) isCommand_Op() {}
+
 func (*Command_CreateBucket) isCommand_Op() {}
 
 func (*Command_MarkBucket) isCommand_Op() {}
@@ -2239,6 +2265,8 @@ type PutVersion struct {
 	// ID of a version of the same key whose data is reused, for rewraps and metadata-only copies. The
 	// command fails with Conflict if that version no longer exists.
 	ShareFrom []byte `protobuf:"bytes,4,opt,name=share_from,json=shareFrom,proto3" json:"share_from,omitempty"`
+	// The source of a copy of an object onto itself. Requires protocol level 5.
+	IfSource *SourceCondition `protobuf:"bytes,5,opt,name=if_source,json=ifSource,proto3" json:"if_source,omitempty"`
 	// Attach data to an imported version, preserving its position, time, tags, locks and ACL.
 	Fill          bool  `protobuf:"varint,30,opt,name=fill,proto3" json:"fill,omitempty"`
 	Order         Order `protobuf:"varint,31,opt,name=order,proto3,enum=holdfast.meta.v1.Order" json:"order,omitempty"`
@@ -2304,6 +2332,13 @@ func (x *PutVersion) GetShareFrom() []byte {
 	return nil
 }
 
+func (x *PutVersion) GetIfSource() *SourceCondition {
+	if x != nil {
+		return x.IfSource
+	}
+	return nil
+}
+
 func (x *PutVersion) GetFill() bool {
 	if x != nil {
 		return x.Fill
@@ -2316,6 +2351,68 @@ func (x *PutVersion) GetOrder() Order {
 		return x.Order
 	}
 	return Order_COMMIT
+}
+
+// SourceCondition makes a command fail with Conflict unless a version of the same key still exists
+// and has the same envelope.
+type SourceCondition struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	VersionId     []byte                 `protobuf:"bytes,1,opt,name=version_id,json=versionId,proto3" json:"version_id,omitempty"`
+	Salt          []byte                 `protobuf:"bytes,2,opt,name=salt,proto3" json:"salt,omitempty"`        // salt of the version's envelope; empty if it has none
+	Current       bool                   `protobuf:"varint,3,opt,name=current,proto3" json:"current,omitempty"` // the version must also be the current one
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SourceCondition) Reset() {
+	*x = SourceCondition{}
+	mi := &file_meta_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SourceCondition) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SourceCondition) ProtoMessage() {}
+
+func (x *SourceCondition) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SourceCondition.ProtoReflect.Descriptor instead.
+func (*SourceCondition) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SourceCondition) GetVersionId() []byte {
+	if x != nil {
+		return x.VersionId
+	}
+	return nil
+}
+
+func (x *SourceCondition) GetSalt() []byte {
+	if x != nil {
+		return x.Salt
+	}
+	return nil
+}
+
+func (x *SourceCondition) GetCurrent() bool {
+	if x != nil {
+		return x.Current
+	}
+	return false
 }
 
 type DeleteVersion struct {
@@ -2339,7 +2436,7 @@ type DeleteVersion struct {
 
 func (x *DeleteVersion) Reset() {
 	*x = DeleteVersion{}
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2351,7 +2448,7 @@ func (x *DeleteVersion) String() string {
 func (*DeleteVersion) ProtoMessage() {}
 
 func (x *DeleteVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[12]
+	mi := &file_meta_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2364,7 +2461,7 @@ func (x *DeleteVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteVersion.ProtoReflect.Descriptor instead.
 func (*DeleteVersion) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{12}
+	return file_meta_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DeleteVersion) GetVersionId() []byte {
@@ -2480,15 +2577,18 @@ type UpdateVersion struct {
 	// Replaces the version's envelope. The command fails with Conflict unless the current envelope's
 	// salt equals if_salt. The only other field that may be updated at the same time is replication.
 	// Added in protocol level 4.
-	Envelope      *Envelope `protobuf:"bytes,38,opt,name=envelope,proto3" json:"envelope,omitempty"`
-	IfSalt        []byte    `protobuf:"bytes,39,opt,name=if_salt,json=ifSalt,proto3" json:"if_salt,omitempty"`
+	Envelope *Envelope `protobuf:"bytes,38,opt,name=envelope,proto3" json:"envelope,omitempty"`
+	IfSalt   []byte    `protobuf:"bytes,39,opt,name=if_salt,json=ifSalt,proto3" json:"if_salt,omitempty"`
+	// With envelope: fail with Conflict unless the version is the current one. Requires protocol
+	// level 5.
+	IfCurrent     bool `protobuf:"varint,40,opt,name=if_current,json=ifCurrent,proto3" json:"if_current,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateVersion) Reset() {
 	*x = UpdateVersion{}
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2500,7 +2600,7 @@ func (x *UpdateVersion) String() string {
 func (*UpdateVersion) ProtoMessage() {}
 
 func (x *UpdateVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[13]
+	mi := &file_meta_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2513,7 +2613,7 @@ func (x *UpdateVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateVersion.ProtoReflect.Descriptor instead.
 func (*UpdateVersion) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{13}
+	return file_meta_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UpdateVersion) GetVersionId() []byte {
@@ -2642,6 +2742,13 @@ func (x *UpdateVersion) GetIfSalt() []byte {
 	return nil
 }
 
+func (x *UpdateVersion) GetIfCurrent() bool {
+	if x != nil {
+		return x.IfCurrent
+	}
+	return false
+}
+
 type CreateUpload struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Upload        *Upload                `protobuf:"bytes,1,opt,name=upload,proto3" json:"upload,omitempty"`
@@ -2652,7 +2759,7 @@ type CreateUpload struct {
 
 func (x *CreateUpload) Reset() {
 	*x = CreateUpload{}
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2664,7 +2771,7 @@ func (x *CreateUpload) String() string {
 func (*CreateUpload) ProtoMessage() {}
 
 func (x *CreateUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[14]
+	mi := &file_meta_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2677,7 +2784,7 @@ func (x *CreateUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateUpload.ProtoReflect.Descriptor instead.
 func (*CreateUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{14}
+	return file_meta_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *CreateUpload) GetUpload() *Upload {
@@ -2704,7 +2811,7 @@ type PutPart struct {
 
 func (x *PutPart) Reset() {
 	*x = PutPart{}
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2823,7 @@ func (x *PutPart) String() string {
 func (*PutPart) ProtoMessage() {}
 
 func (x *PutPart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[15]
+	mi := &file_meta_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2836,7 @@ func (x *PutPart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutPart.ProtoReflect.Descriptor instead.
 func (*PutPart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{15}
+	return file_meta_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PutPart) GetUploadId() []byte {
@@ -2767,7 +2874,7 @@ type CompleteUpload struct {
 
 func (x *CompleteUpload) Reset() {
 	*x = CompleteUpload{}
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2779,7 +2886,7 @@ func (x *CompleteUpload) String() string {
 func (*CompleteUpload) ProtoMessage() {}
 
 func (x *CompleteUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[16]
+	mi := &file_meta_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2792,7 +2899,7 @@ func (x *CompleteUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteUpload.ProtoReflect.Descriptor instead.
 func (*CompleteUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{16}
+	return file_meta_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CompleteUpload) GetUploadId() []byte {
@@ -2900,7 +3007,7 @@ type CompletePart struct {
 
 func (x *CompletePart) Reset() {
 	*x = CompletePart{}
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2912,7 +3019,7 @@ func (x *CompletePart) String() string {
 func (*CompletePart) ProtoMessage() {}
 
 func (x *CompletePart) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[17]
+	mi := &file_meta_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2925,7 +3032,7 @@ func (x *CompletePart) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompletePart.ProtoReflect.Descriptor instead.
 func (*CompletePart) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{17}
+	return file_meta_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *CompletePart) GetNumber() uint32 {
@@ -2965,7 +3072,7 @@ type AbortUpload struct {
 
 func (x *AbortUpload) Reset() {
 	*x = AbortUpload{}
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2977,7 +3084,7 @@ func (x *AbortUpload) String() string {
 func (*AbortUpload) ProtoMessage() {}
 
 func (x *AbortUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[18]
+	mi := &file_meta_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2990,7 +3097,7 @@ func (x *AbortUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AbortUpload.ProtoReflect.Descriptor instead.
 func (*AbortUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{18}
+	return file_meta_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *AbortUpload) GetUploadId() []byte {
@@ -3013,7 +3120,7 @@ type SwapDrives struct {
 
 func (x *SwapDrives) Reset() {
 	*x = SwapDrives{}
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3025,7 +3132,7 @@ func (x *SwapDrives) String() string {
 func (*SwapDrives) ProtoMessage() {}
 
 func (x *SwapDrives) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[19]
+	mi := &file_meta_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3038,7 +3145,7 @@ func (x *SwapDrives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwapDrives.ProtoReflect.Descriptor instead.
 func (*SwapDrives) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{19}
+	return file_meta_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *SwapDrives) GetDataId() []byte {
@@ -3073,7 +3180,7 @@ type Swap struct {
 
 func (x *Swap) Reset() {
 	*x = Swap{}
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3192,7 @@ func (x *Swap) String() string {
 func (*Swap) ProtoMessage() {}
 
 func (x *Swap) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[20]
+	mi := &file_meta_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3205,7 @@ func (x *Swap) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Swap.ProtoReflect.Descriptor instead.
 func (*Swap) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{20}
+	return file_meta_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Swap) GetIndex() uint32 {
@@ -3133,7 +3240,7 @@ type ReserveGenerations struct {
 
 func (x *ReserveGenerations) Reset() {
 	*x = ReserveGenerations{}
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3252,7 @@ func (x *ReserveGenerations) String() string {
 func (*ReserveGenerations) ProtoMessage() {}
 
 func (x *ReserveGenerations) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[21]
+	mi := &file_meta_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3265,7 @@ func (x *ReserveGenerations) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReserveGenerations.ProtoReflect.Descriptor instead.
 func (*ReserveGenerations) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{21}
+	return file_meta_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReserveGenerations) GetDataIds() [][]byte {
@@ -3180,7 +3287,7 @@ type SwapLayout struct {
 
 func (x *SwapLayout) Reset() {
 	*x = SwapLayout{}
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3192,7 +3299,7 @@ func (x *SwapLayout) String() string {
 func (*SwapLayout) ProtoMessage() {}
 
 func (x *SwapLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[22]
+	mi := &file_meta_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3205,7 +3312,7 @@ func (x *SwapLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SwapLayout.ProtoReflect.Descriptor instead.
 func (*SwapLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{22}
+	return file_meta_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SwapLayout) GetDataId() []byte {
@@ -3232,7 +3339,7 @@ type CountData struct {
 
 func (x *CountData) Reset() {
 	*x = CountData{}
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3244,7 +3351,7 @@ func (x *CountData) String() string {
 func (*CountData) ProtoMessage() {}
 
 func (x *CountData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[23]
+	mi := &file_meta_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3257,7 +3364,7 @@ func (x *CountData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountData.ProtoReflect.Descriptor instead.
 func (*CountData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{23}
+	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
 type AckGarbage struct {
@@ -3269,7 +3376,7 @@ type AckGarbage struct {
 
 func (x *AckGarbage) Reset() {
 	*x = AckGarbage{}
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3281,7 +3388,7 @@ func (x *AckGarbage) String() string {
 func (*AckGarbage) ProtoMessage() {}
 
 func (x *AckGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[24]
+	mi := &file_meta_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3294,7 +3401,7 @@ func (x *AckGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckGarbage.ProtoReflect.Descriptor instead.
 func (*AckGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{24}
+	return file_meta_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *AckGarbage) GetDataIds() [][]byte {
@@ -3316,7 +3423,7 @@ type AckRepair struct {
 
 func (x *AckRepair) Reset() {
 	*x = AckRepair{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3328,7 +3435,7 @@ func (x *AckRepair) String() string {
 func (*AckRepair) ProtoMessage() {}
 
 func (x *AckRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3341,7 +3448,7 @@ func (x *AckRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRepair.ProtoReflect.Descriptor instead.
 func (*AckRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AckRepair) GetDataIds() [][]byte {
@@ -3368,7 +3475,7 @@ type QueueRepair struct {
 
 func (x *QueueRepair) Reset() {
 	*x = QueueRepair{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3487,7 @@ func (x *QueueRepair) String() string {
 func (*QueueRepair) ProtoMessage() {}
 
 func (x *QueueRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3500,7 @@ func (x *QueueRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRepair.ProtoReflect.Descriptor instead.
 func (*QueueRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *QueueRepair) GetDataIds() [][]byte {
@@ -3423,7 +3530,7 @@ type CloseBucket struct {
 
 func (x *CloseBucket) Reset() {
 	*x = CloseBucket{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3435,7 +3542,7 @@ func (x *CloseBucket) String() string {
 func (*CloseBucket) ProtoMessage() {}
 
 func (x *CloseBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3448,7 +3555,7 @@ func (x *CloseBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBucket.ProtoReflect.Descriptor instead.
 func (*CloseBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CloseBucket) GetKeepUploads() bool {
@@ -3475,7 +3582,7 @@ type OpenBucket struct {
 
 func (x *OpenBucket) Reset() {
 	*x = OpenBucket{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3487,7 +3594,7 @@ func (x *OpenBucket) String() string {
 func (*OpenBucket) ProtoMessage() {}
 
 func (x *OpenBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3500,7 +3607,7 @@ func (x *OpenBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenBucket.ProtoReflect.Descriptor instead.
 func (*OpenBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *OpenBucket) GetTurn() uint64 {
@@ -3520,7 +3627,7 @@ type CreateBucket struct {
 
 func (x *CreateBucket) Reset() {
 	*x = CreateBucket{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3532,7 +3639,7 @@ func (x *CreateBucket) String() string {
 func (*CreateBucket) ProtoMessage() {}
 
 func (x *CreateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3545,7 +3652,7 @@ func (x *CreateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucket.ProtoReflect.Descriptor instead.
 func (*CreateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateBucket) GetBucket() *Bucket {
@@ -3579,7 +3686,7 @@ type MarkBucket struct {
 
 func (x *MarkBucket) Reset() {
 	*x = MarkBucket{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3591,7 +3698,7 @@ func (x *MarkBucket) String() string {
 func (*MarkBucket) ProtoMessage() {}
 
 func (x *MarkBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3604,7 +3711,7 @@ func (x *MarkBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBucket.ProtoReflect.Descriptor instead.
 func (*MarkBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *MarkBucket) GetName() string {
@@ -3645,7 +3752,7 @@ type DeleteBucket struct {
 
 func (x *DeleteBucket) Reset() {
 	*x = DeleteBucket{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3657,7 +3764,7 @@ func (x *DeleteBucket) String() string {
 func (*DeleteBucket) ProtoMessage() {}
 
 func (x *DeleteBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3670,7 +3777,7 @@ func (x *DeleteBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBucket.ProtoReflect.Descriptor instead.
 func (*DeleteBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DeleteBucket) GetName() string {
@@ -3702,7 +3809,7 @@ type PutDrive struct {
 
 func (x *PutDrive) Reset() {
 	*x = PutDrive{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3821,7 @@ func (x *PutDrive) String() string {
 func (*PutDrive) ProtoMessage() {}
 
 func (x *PutDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3834,7 @@ func (x *PutDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDrive.ProtoReflect.Descriptor instead.
 func (*PutDrive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PutDrive) GetDrive() *Drive {
@@ -3778,7 +3885,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +3897,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +3910,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutNode) GetNode() *Node {
@@ -3851,7 +3958,7 @@ type PutSettings struct {
 
 func (x *PutSettings) Reset() {
 	*x = PutSettings{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3863,7 +3970,7 @@ func (x *PutSettings) String() string {
 func (*PutSettings) ProtoMessage() {}
 
 func (x *PutSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3876,7 +3983,7 @@ func (x *PutSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSettings.ProtoReflect.Descriptor instead.
 func (*PutSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PutSettings) GetSettings() *Settings {
@@ -3908,7 +4015,7 @@ type GrantQuota struct {
 
 func (x *GrantQuota) Reset() {
 	*x = GrantQuota{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3920,7 +4027,7 @@ func (x *GrantQuota) String() string {
 func (*GrantQuota) ProtoMessage() {}
 
 func (x *GrantQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3933,7 +4040,7 @@ func (x *GrantQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantQuota.ProtoReflect.Descriptor instead.
 func (*GrantQuota) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GrantQuota) GetQuotaRevision() uint64 {
@@ -3971,6 +4078,53 @@ func (x *GrantQuota) GetTakeBytes() uint64 {
 	return 0
 }
 
+// FenceKeys raises the key fence of a bucket to the given revision. From then on, a command that
+// stores an SSE-C envelope or completes an SSE-C upload fails with Conflict if its key_revision is
+// lower. FenceKeys fails with NoSuchBucket if the bucket is closed. Requires protocol level 5.
+type FenceKeys struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FenceKeys) Reset() {
+	*x = FenceKeys{}
+	mi := &file_meta_proto_msgTypes[37]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FenceKeys) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FenceKeys) ProtoMessage() {}
+
+func (x *FenceKeys) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[37]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FenceKeys.ProtoReflect.Descriptor instead.
+func (*FenceKeys) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{37}
+}
+
+func (x *FenceKeys) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
+}
+
 type InitCluster struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Cluster       *Cluster               `protobuf:"bytes,1,opt,name=cluster,proto3" json:"cluster,omitempty"`
@@ -3980,7 +4134,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4146,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4159,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *InitCluster) GetCluster() *Cluster {
@@ -4027,7 +4181,7 @@ type SetLevel struct {
 
 func (x *SetLevel) Reset() {
 	*x = SetLevel{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4039,7 +4193,7 @@ func (x *SetLevel) String() string {
 func (*SetLevel) ProtoMessage() {}
 
 func (x *SetLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4052,7 +4206,7 @@ func (x *SetLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLevel.ProtoReflect.Descriptor instead.
 func (*SetLevel) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SetLevel) GetLevel() uint32 {
@@ -4082,7 +4236,7 @@ type SetScheme struct {
 
 func (x *SetScheme) Reset() {
 	*x = SetScheme{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4248,7 @@ func (x *SetScheme) String() string {
 func (*SetScheme) ProtoMessage() {}
 
 func (x *SetScheme) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4261,7 @@ func (x *SetScheme) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheme.ProtoReflect.Descriptor instead.
 func (*SetScheme) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetScheme) GetK() uint32 {
@@ -4149,7 +4303,7 @@ type UpdateBucket struct {
 
 func (x *UpdateBucket) Reset() {
 	*x = UpdateBucket{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4161,7 +4315,7 @@ func (x *UpdateBucket) String() string {
 func (*UpdateBucket) ProtoMessage() {}
 
 func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4174,7 +4328,7 @@ func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucket.ProtoReflect.Descriptor instead.
 func (*UpdateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *UpdateBucket) GetName() string {
@@ -4236,7 +4390,7 @@ type PutDocuments struct {
 
 func (x *PutDocuments) Reset() {
 	*x = PutDocuments{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4248,7 +4402,7 @@ func (x *PutDocuments) String() string {
 func (*PutDocuments) ProtoMessage() {}
 
 func (x *PutDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4261,7 +4415,7 @@ func (x *PutDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDocuments.ProtoReflect.Descriptor instead.
 func (*PutDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *PutDocuments) GetChanges() []*DocumentChange {
@@ -4285,7 +4439,7 @@ type DocumentChange struct {
 
 func (x *DocumentChange) Reset() {
 	*x = DocumentChange{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4297,7 +4451,7 @@ func (x *DocumentChange) String() string {
 func (*DocumentChange) ProtoMessage() {}
 
 func (x *DocumentChange) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4310,7 +4464,7 @@ func (x *DocumentChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentChange.ProtoReflect.Descriptor instead.
 func (*DocumentChange) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *DocumentChange) GetCollection() string {
@@ -4368,7 +4522,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4380,7 +4534,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4393,7 +4547,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Document) GetCollection() string {
@@ -4446,7 +4600,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4458,7 +4612,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4471,7 +4625,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Bucket) GetName() string {
@@ -4568,7 +4722,7 @@ type Drive struct {
 
 func (x *Drive) Reset() {
 	*x = Drive{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4580,7 +4734,7 @@ func (x *Drive) String() string {
 func (*Drive) ProtoMessage() {}
 
 func (x *Drive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4593,7 +4747,7 @@ func (x *Drive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drive.ProtoReflect.Descriptor instead.
 func (*Drive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Drive) GetId() []byte {
@@ -4681,7 +4835,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4693,7 +4847,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4706,7 +4860,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Node) GetId() []byte {
@@ -4816,7 +4970,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4828,7 +4982,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4841,7 +4995,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Settings) GetRebalancePaused() bool {
@@ -4909,7 +5063,7 @@ type ClusterLayout struct {
 
 func (x *ClusterLayout) Reset() {
 	*x = ClusterLayout{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4921,7 +5075,7 @@ func (x *ClusterLayout) String() string {
 func (*ClusterLayout) ProtoMessage() {}
 
 func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4934,7 +5088,7 @@ func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterLayout.ProtoReflect.Descriptor instead.
 func (*ClusterLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ClusterLayout) GetVersion() uint64 {
@@ -4987,7 +5141,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4999,7 +5153,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5012,7 +5166,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Cluster) GetId() []byte {
@@ -5081,15 +5235,16 @@ type Result struct {
 	LayoutVersion uint64    `protobuf:"varint,7,opt,name=layout_version,json=layoutVersion,proto3" json:"layout_version,omitempty"` // PutNode, PutDrive, PutSettings: the resulting layout version
 	// NoteReplicated: number of versions processed. The rest did not fit in the transaction.
 	Done          uint32   `protobuf:"varint,11,opt,name=done,proto3" json:"done,omitempty"`
-	Generations   []uint32 `protobuf:"varint,70,rep,packed,name=generations,proto3" json:"generations,omitempty"` // ReserveGenerations: one per data ID; 0 if it is not live
-	Counted       bool     `protobuf:"varint,71,opt,name=counted,proto3" json:"counted,omitempty"`                // CountData: all data records have been counted
+	Generations   []uint32 `protobuf:"varint,70,rep,packed,name=generations,proto3" json:"generations,omitempty"`    // ReserveGenerations: one per data ID; 0 if it is not live
+	Counted       bool     `protobuf:"varint,71,opt,name=counted,proto3" json:"counted,omitempty"`                   // CountData: all data records have been counted
+	KeyFence      uint64   `protobuf:"varint,72,opt,name=key_fence,json=keyFence,proto3" json:"key_fence,omitempty"` // with Conflict: the key fence that rejected the command
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5101,7 +5256,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5114,7 +5269,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Result) GetKind() uint32 {
@@ -5208,6 +5363,13 @@ func (x *Result) GetCounted() bool {
 	return false
 }
 
+func (x *Result) GetKeyFence() uint64 {
+	if x != nil {
+		return x.KeyFence
+	}
+	return 0
+}
+
 // Current summarizes the newest version of a key, with the fields that a LIST page needs.
 type Current struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
@@ -5235,7 +5397,7 @@ type Current struct {
 
 func (x *Current) Reset() {
 	*x = Current{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5247,7 +5409,7 @@ func (x *Current) String() string {
 func (*Current) ProtoMessage() {}
 
 func (x *Current) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5260,7 +5422,7 @@ func (x *Current) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Current.ProtoReflect.Descriptor instead.
 func (*Current) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Current) GetVersionId() []byte {
@@ -5407,7 +5569,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5419,7 +5581,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5432,7 +5594,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Usage) GetObjects() uint64 {
@@ -5495,7 +5657,7 @@ type WriterUsage struct {
 
 func (x *WriterUsage) Reset() {
 	*x = WriterUsage{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5507,7 +5669,7 @@ func (x *WriterUsage) String() string {
 func (*WriterUsage) ProtoMessage() {}
 
 func (x *WriterUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5520,7 +5682,7 @@ func (x *WriterUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterUsage.ProtoReflect.Descriptor instead.
 func (*WriterUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *WriterUsage) GetWriter() string {
@@ -5549,7 +5711,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5561,7 +5723,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5574,7 +5736,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *Release) GetDataIds() []byte {
@@ -5613,7 +5775,7 @@ type SchemeUsage struct {
 
 func (x *SchemeUsage) Reset() {
 	*x = SchemeUsage{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5625,7 +5787,7 @@ func (x *SchemeUsage) String() string {
 func (*SchemeUsage) ProtoMessage() {}
 
 func (x *SchemeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5638,7 +5800,7 @@ func (x *SchemeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemeUsage.ProtoReflect.Descriptor instead.
 func (*SchemeUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *SchemeUsage) GetK() uint32 {
@@ -5694,7 +5856,7 @@ type Garbage struct {
 
 func (x *Garbage) Reset() {
 	*x = Garbage{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5706,7 +5868,7 @@ func (x *Garbage) String() string {
 func (*Garbage) ProtoMessage() {}
 
 func (x *Garbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5719,7 +5881,7 @@ func (x *Garbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Garbage.ProtoReflect.Descriptor instead.
 func (*Garbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *Garbage) GetPlacement() *Placement {
@@ -5771,7 +5933,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5783,7 +5945,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5796,7 +5958,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Query) GetBucket() []byte {
@@ -6171,7 +6333,7 @@ type GetVersion struct {
 
 func (x *GetVersion) Reset() {
 	*x = GetVersion{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6183,7 +6345,7 @@ func (x *GetVersion) String() string {
 func (*GetVersion) ProtoMessage() {}
 
 func (x *GetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6196,7 +6358,7 @@ func (x *GetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersion.ProtoReflect.Descriptor instead.
 func (*GetVersion) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *GetVersion) GetVersionId() []byte {
@@ -6249,7 +6411,7 @@ type ListObjects struct {
 
 func (x *ListObjects) Reset() {
 	*x = ListObjects{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6261,7 +6423,7 @@ func (x *ListObjects) String() string {
 func (*ListObjects) ProtoMessage() {}
 
 func (x *ListObjects) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6274,7 +6436,7 @@ func (x *ListObjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListObjects.ProtoReflect.Descriptor instead.
 func (*ListObjects) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ListObjects) GetPrefix() string {
@@ -6331,7 +6493,7 @@ type ListVersions struct {
 
 func (x *ListVersions) Reset() {
 	*x = ListVersions{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6343,7 +6505,7 @@ func (x *ListVersions) String() string {
 func (*ListVersions) ProtoMessage() {}
 
 func (x *ListVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6356,7 +6518,7 @@ func (x *ListVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVersions.ProtoReflect.Descriptor instead.
 func (*ListVersions) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListVersions) GetPrefix() string {
@@ -6435,7 +6597,7 @@ type GetUsage struct {
 
 func (x *GetUsage) Reset() {
 	*x = GetUsage{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6447,7 +6609,7 @@ func (x *GetUsage) String() string {
 func (*GetUsage) ProtoMessage() {}
 
 func (x *GetUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6460,7 +6622,7 @@ func (x *GetUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsage.ProtoReflect.Descriptor instead.
 func (*GetUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetUsage) GetWriters() uint32 {
@@ -6495,7 +6657,7 @@ type UploadScan struct {
 
 func (x *UploadScan) Reset() {
 	*x = UploadScan{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6507,7 +6669,7 @@ func (x *UploadScan) String() string {
 func (*UploadScan) ProtoMessage() {}
 
 func (x *UploadScan) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6520,7 +6682,7 @@ func (x *UploadScan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadScan.ProtoReflect.Descriptor instead.
 func (*UploadScan) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *UploadScan) GetAfter() []byte {
@@ -6548,7 +6710,7 @@ type GetUpload struct {
 
 func (x *GetUpload) Reset() {
 	*x = GetUpload{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6560,7 +6722,7 @@ func (x *GetUpload) String() string {
 func (*GetUpload) ProtoMessage() {}
 
 func (x *GetUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6573,7 +6735,7 @@ func (x *GetUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpload.ProtoReflect.Descriptor instead.
 func (*GetUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *GetUpload) GetUploadId() []byte {
@@ -6608,7 +6770,7 @@ type ListParts struct {
 
 func (x *ListParts) Reset() {
 	*x = ListParts{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6620,7 +6782,7 @@ func (x *ListParts) String() string {
 func (*ListParts) ProtoMessage() {}
 
 func (x *ListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6633,7 +6795,7 @@ func (x *ListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParts.ProtoReflect.Descriptor instead.
 func (*ListParts) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListParts) GetUploadId() []byte {
@@ -6671,7 +6833,7 @@ type ListUploads struct {
 
 func (x *ListUploads) Reset() {
 	*x = ListUploads{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6683,7 +6845,7 @@ func (x *ListUploads) String() string {
 func (*ListUploads) ProtoMessage() {}
 
 func (x *ListUploads) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6696,7 +6858,7 @@ func (x *ListUploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUploads.ProtoReflect.Descriptor instead.
 func (*ListUploads) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ListUploads) GetPrefix() string {
@@ -6749,7 +6911,7 @@ type GetSchemeUsage struct {
 
 func (x *GetSchemeUsage) Reset() {
 	*x = GetSchemeUsage{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6761,7 +6923,7 @@ func (x *GetSchemeUsage) String() string {
 func (*GetSchemeUsage) ProtoMessage() {}
 
 func (x *GetSchemeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6774,7 +6936,7 @@ func (x *GetSchemeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSchemeUsage.ProtoReflect.Descriptor instead.
 func (*GetSchemeUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 type GetData struct {
@@ -6786,7 +6948,7 @@ type GetData struct {
 
 func (x *GetData) Reset() {
 	*x = GetData{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6798,7 +6960,7 @@ func (x *GetData) String() string {
 func (*GetData) ProtoMessage() {}
 
 func (x *GetData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6811,7 +6973,7 @@ func (x *GetData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetData.ProtoReflect.Descriptor instead.
 func (*GetData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *GetData) GetDataIds() [][]byte {
@@ -6837,7 +6999,7 @@ type ScanData struct {
 
 func (x *ScanData) Reset() {
 	*x = ScanData{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6849,7 +7011,7 @@ func (x *ScanData) String() string {
 func (*ScanData) ProtoMessage() {}
 
 func (x *ScanData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6862,7 +7024,7 @@ func (x *ScanData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanData.ProtoReflect.Descriptor instead.
 func (*ScanData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ScanData) GetAfter() []byte {
@@ -6910,7 +7072,7 @@ type ScanGarbage struct {
 
 func (x *ScanGarbage) Reset() {
 	*x = ScanGarbage{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6922,7 +7084,7 @@ func (x *ScanGarbage) String() string {
 func (*ScanGarbage) ProtoMessage() {}
 
 func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6935,7 +7097,7 @@ func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanGarbage.ProtoReflect.Descriptor instead.
 func (*ScanGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ScanGarbage) GetAfter() []byte {
@@ -6962,7 +7124,7 @@ type ScanRepair struct {
 
 func (x *ScanRepair) Reset() {
 	*x = ScanRepair{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6974,7 +7136,7 @@ func (x *ScanRepair) String() string {
 func (*ScanRepair) ProtoMessage() {}
 
 func (x *ScanRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6987,7 +7149,7 @@ func (x *ScanRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRepair.ProtoReflect.Descriptor instead.
 func (*ScanRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *ScanRepair) GetAfter() []byte {
@@ -7013,7 +7175,7 @@ type GetBucket struct {
 
 func (x *GetBucket) Reset() {
 	*x = GetBucket{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7025,7 +7187,7 @@ func (x *GetBucket) String() string {
 func (*GetBucket) ProtoMessage() {}
 
 func (x *GetBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7038,7 +7200,7 @@ func (x *GetBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBucket.ProtoReflect.Descriptor instead.
 func (*GetBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *GetBucket) GetName() string {
@@ -7059,7 +7221,7 @@ type ListBuckets struct {
 
 func (x *ListBuckets) Reset() {
 	*x = ListBuckets{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7071,7 +7233,7 @@ func (x *ListBuckets) String() string {
 func (*ListBuckets) ProtoMessage() {}
 
 func (x *ListBuckets) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7084,7 +7246,7 @@ func (x *ListBuckets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuckets.ProtoReflect.Descriptor instead.
 func (*ListBuckets) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListBuckets) GetPrefix() string {
@@ -7116,7 +7278,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7128,7 +7290,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7141,7 +7303,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 type ListDrives struct {
@@ -7152,7 +7314,7 @@ type ListDrives struct {
 
 func (x *ListDrives) Reset() {
 	*x = ListDrives{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7164,7 +7326,7 @@ func (x *ListDrives) String() string {
 func (*ListDrives) ProtoMessage() {}
 
 func (x *ListDrives) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7177,7 +7339,7 @@ func (x *ListDrives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDrives.ProtoReflect.Descriptor instead.
 func (*ListDrives) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 type ListNodes struct {
@@ -7188,7 +7350,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7200,7 +7362,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7213,7 +7375,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 type GetSettings struct {
@@ -7224,7 +7386,7 @@ type GetSettings struct {
 
 func (x *GetSettings) Reset() {
 	*x = GetSettings{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7236,7 +7398,7 @@ func (x *GetSettings) String() string {
 func (*GetSettings) ProtoMessage() {}
 
 func (x *GetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7249,7 +7411,7 @@ func (x *GetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettings.ProtoReflect.Descriptor instead.
 func (*GetSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 // ListDocuments lists the documents of a collection, sorted by name.
@@ -7265,7 +7427,7 @@ type ListDocuments struct {
 
 func (x *ListDocuments) Reset() {
 	*x = ListDocuments{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7277,7 +7439,7 @@ func (x *ListDocuments) String() string {
 func (*ListDocuments) ProtoMessage() {}
 
 func (x *ListDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7290,7 +7452,7 @@ func (x *ListDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDocuments.ProtoReflect.Descriptor instead.
 func (*ListDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ListDocuments) GetCollection() string {
@@ -7331,7 +7493,7 @@ type GetLayout struct {
 
 func (x *GetLayout) Reset() {
 	*x = GetLayout{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7343,7 +7505,7 @@ func (x *GetLayout) String() string {
 func (*GetLayout) ProtoMessage() {}
 
 func (x *GetLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7356,7 +7518,7 @@ func (x *GetLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLayout.ProtoReflect.Descriptor instead.
 func (*GetLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GetLayout) GetKnownVersion() uint64 {
@@ -7405,7 +7567,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7417,7 +7579,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7430,7 +7592,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *Answer) GetKind() uint32 {
@@ -7630,7 +7792,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7642,7 +7804,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7655,7 +7817,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Entry) GetKey() string {
@@ -7712,7 +7874,7 @@ type DataRecord struct {
 
 func (x *DataRecord) Reset() {
 	*x = DataRecord{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7724,7 +7886,7 @@ func (x *DataRecord) String() string {
 func (*DataRecord) ProtoMessage() {}
 
 func (x *DataRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7737,7 +7899,7 @@ func (x *DataRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRecord.ProtoReflect.Descriptor instead.
 func (*DataRecord) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *DataRecord) GetDataId() []byte {
@@ -7781,7 +7943,7 @@ type Outgoing struct {
 
 func (x *Outgoing) Reset() {
 	*x = Outgoing{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7793,7 +7955,7 @@ func (x *Outgoing) String() string {
 func (*Outgoing) ProtoMessage() {}
 
 func (x *Outgoing) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7806,7 +7968,7 @@ func (x *Outgoing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outgoing.ProtoReflect.Descriptor instead.
 func (*Outgoing) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Outgoing) GetSubscribers() []*Subscriber {
@@ -7850,7 +8012,7 @@ type Subscriber struct {
 
 func (x *Subscriber) Reset() {
 	*x = Subscriber{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7862,7 +8024,7 @@ func (x *Subscriber) String() string {
 func (*Subscriber) ProtoMessage() {}
 
 func (x *Subscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7875,7 +8037,7 @@ func (x *Subscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriber.ProtoReflect.Descriptor instead.
 func (*Subscriber) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Subscriber) GetTarget() string {
@@ -7923,7 +8085,7 @@ type EventSource struct {
 
 func (x *EventSource) Reset() {
 	*x = EventSource{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7935,7 +8097,7 @@ func (x *EventSource) String() string {
 func (*EventSource) ProtoMessage() {}
 
 func (x *EventSource) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7948,7 +8110,7 @@ func (x *EventSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSource.ProtoReflect.Descriptor instead.
 func (*EventSource) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *EventSource) GetBucket() string {
@@ -8020,7 +8182,7 @@ type Replicated struct {
 
 func (x *Replicated) Reset() {
 	*x = Replicated{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8032,7 +8194,7 @@ func (x *Replicated) String() string {
 func (*Replicated) ProtoMessage() {}
 
 func (x *Replicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8045,7 +8207,7 @@ func (x *Replicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replicated.ProtoReflect.Descriptor instead.
 func (*Replicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Replicated) GetRule() string {
@@ -8096,7 +8258,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8108,7 +8270,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8121,7 +8283,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Event) GetPosition() uint64 {
@@ -8218,7 +8380,7 @@ type Outbox struct {
 
 func (x *Outbox) Reset() {
 	*x = Outbox{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8230,7 +8392,7 @@ func (x *Outbox) String() string {
 func (*Outbox) ProtoMessage() {}
 
 func (x *Outbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8243,7 +8405,7 @@ func (x *Outbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
 func (*Outbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Outbox) GetBucket() []byte {
@@ -8312,7 +8474,7 @@ type NoteReplicated struct {
 
 func (x *NoteReplicated) Reset() {
 	*x = NoteReplicated{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8324,7 +8486,7 @@ func (x *NoteReplicated) String() string {
 func (*NoteReplicated) ProtoMessage() {}
 
 func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8337,7 +8499,7 @@ func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteReplicated.ProtoReflect.Descriptor instead.
 func (*NoteReplicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *NoteReplicated) GetNoted() []*Noted {
@@ -8358,7 +8520,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8370,7 +8532,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8383,7 +8545,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Noted) GetKey() string {
@@ -8413,7 +8575,7 @@ type PostEvents struct {
 
 func (x *PostEvents) Reset() {
 	*x = PostEvents{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8425,7 +8587,7 @@ func (x *PostEvents) String() string {
 func (*PostEvents) ProtoMessage() {}
 
 func (x *PostEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8438,7 +8600,7 @@ func (x *PostEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostEvents.ProtoReflect.Descriptor instead.
 func (*PostEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *PostEvents) GetTarget() string {
@@ -8480,7 +8642,7 @@ type AckEvents struct {
 
 func (x *AckEvents) Reset() {
 	*x = AckEvents{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8492,7 +8654,7 @@ func (x *AckEvents) String() string {
 func (*AckEvents) ProtoMessage() {}
 
 func (x *AckEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8505,7 +8667,7 @@ func (x *AckEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEvents.ProtoReflect.Descriptor instead.
 func (*AckEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *AckEvents) GetAcked() []*Acked {
@@ -8537,7 +8699,7 @@ type TargetState struct {
 
 func (x *TargetState) Reset() {
 	*x = TargetState{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8549,7 +8711,7 @@ func (x *TargetState) String() string {
 func (*TargetState) ProtoMessage() {}
 
 func (x *TargetState) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8562,7 +8724,7 @@ func (x *TargetState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetState.ProtoReflect.Descriptor instead.
 func (*TargetState) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *TargetState) GetTarget() string {
@@ -8613,7 +8775,7 @@ type Acked struct {
 
 func (x *Acked) Reset() {
 	*x = Acked{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8625,7 +8787,7 @@ func (x *Acked) String() string {
 func (*Acked) ProtoMessage() {}
 
 func (x *Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8638,7 +8800,7 @@ func (x *Acked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acked.ProtoReflect.Descriptor instead.
 func (*Acked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Acked) GetBucket() []byte {
@@ -8688,7 +8850,7 @@ type ListOutboxes struct {
 
 func (x *ListOutboxes) Reset() {
 	*x = ListOutboxes{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8700,7 +8862,7 @@ func (x *ListOutboxes) String() string {
 func (*ListOutboxes) ProtoMessage() {}
 
 func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8713,7 +8875,7 @@ func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOutboxes.ProtoReflect.Descriptor instead.
 func (*ListOutboxes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *ListOutboxes) GetAfterBucket() []byte {
@@ -8749,7 +8911,7 @@ type ReadOutbox struct {
 
 func (x *ReadOutbox) Reset() {
 	*x = ReadOutbox{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8761,7 +8923,7 @@ func (x *ReadOutbox) String() string {
 func (*ReadOutbox) ProtoMessage() {}
 
 func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8774,7 +8936,7 @@ func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
 func (*ReadOutbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *ReadOutbox) GetBucket() []byte {
@@ -8973,14 +9135,15 @@ const file_meta_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xe1\x11\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x12\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\fR\trequestId\x12\x15\n" +
 	"\x06now_ms\x18\x02 \x01(\x03R\x05nowMs\x12\x16\n" +
 	"\x06bucket\x18\x03 \x01(\fR\x06bucket\x12\x10\n" +
 	"\x03key\x18\x04 \x01(\tR\x03key\x12\x14\n" +
-	"\x05needs\x18\x05 \x01(\rR\x05needs\x12?\n" +
+	"\x05needs\x18\x05 \x01(\rR\x05needs\x12!\n" +
+	"\fkey_revision\x18\x06 \x01(\x04R\vkeyRevision\x12?\n" +
 	"\vput_version\x18\n" +
 	" \x01(\v2\x1c.holdfast.meta.v1.PutVersionH\x00R\n" +
 	"putVersion\x12H\n" +
@@ -9006,7 +9169,9 @@ const file_meta_proto_rawDesc = "" +
 	"\vswap_layout\x18G \x01(\v2\x1c.holdfast.meta.v1.SwapLayoutH\x00R\n" +
 	"swapLayout\x12<\n" +
 	"\n" +
-	"count_data\x18H \x01(\v2\x1b.holdfast.meta.v1.CountDataH\x00R\tcountData\x12E\n" +
+	"count_data\x18H \x01(\v2\x1b.holdfast.meta.v1.CountDataH\x00R\tcountData\x12<\n" +
+	"\n" +
+	"fence_keys\x18I \x01(\v2\x1b.holdfast.meta.v1.FenceKeysH\x00R\tfenceKeys\x12E\n" +
 	"\rcreate_bucket\x18( \x01(\v2\x1e.holdfast.meta.v1.CreateBucketH\x00R\fcreateBucket\x12?\n" +
 	"\vmark_bucket\x18) \x01(\v2\x1c.holdfast.meta.v1.MarkBucketH\x00R\n" +
 	"markBucket\x12E\n" +
@@ -9026,7 +9191,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"ack_events\x18> \x01(\v2\x1b.holdfast.meta.v1.AckEventsH\x00R\tackEvents\x126\n" +
 	"\boutgoing\x18< \x01(\v2\x1a.holdfast.meta.v1.OutgoingR\boutgoingB\x04\n" +
-	"\x02op\"\x9f\x02\n" +
+	"\x02op\"\xdf\x02\n" +
 	"\n" +
 	"PutVersion\x126\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1a.holdfast.meta.v1.ManifestR\bmanifest\x129\n" +
@@ -9035,9 +9200,15 @@ const file_meta_proto_rawDesc = "" +
 	"versioning\x18\x03 \x01(\x0e2\x1c.holdfast.meta.v1.VersioningR\n" +
 	"versioning\x12\x1d\n" +
 	"\n" +
-	"share_from\x18\x04 \x01(\fR\tshareFrom\x12\x12\n" +
+	"share_from\x18\x04 \x01(\fR\tshareFrom\x12>\n" +
+	"\tif_source\x18\x05 \x01(\v2!.holdfast.meta.v1.SourceConditionR\bifSource\x12\x12\n" +
 	"\x04fill\x18\x1e \x01(\bR\x04fill\x12-\n" +
-	"\x05order\x18\x1f \x01(\x0e2\x17.holdfast.meta.v1.OrderR\x05order\"\xeb\x03\n" +
+	"\x05order\x18\x1f \x01(\x0e2\x17.holdfast.meta.v1.OrderR\x05order\"^\n" +
+	"\x0fSourceCondition\x12\x1d\n" +
+	"\n" +
+	"version_id\x18\x01 \x01(\fR\tversionId\x12\x12\n" +
+	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x18\n" +
+	"\acurrent\x18\x03 \x01(\bR\acurrent\"\xeb\x03\n" +
 	"\rDeleteVersion\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12!\n" +
@@ -9056,7 +9227,7 @@ const file_meta_proto_rawDesc = "" +
 	"\vreplication\x18! \x01(\tR\vreplication\x12\x1c\n" +
 	"\aif_tags\x18< \x01(\tH\x00R\x06ifTags\x88\x01\x01B\n" +
 	"\n" +
-	"\b_if_tags\"\xde\x05\n" +
+	"\b_if_tags\"\xfd\x05\n" +
 	"\rUpdateVersion\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12!\n" +
@@ -9078,7 +9249,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x05locks\x18$ \x01(\x0e2\x17.holdfast.meta.v1.LocksR\x05locks\x12+\n" +
 	"\x0fif_rewrapped_ms\x18% \x01(\x03H\x04R\rifRewrappedMs\x88\x01\x01\x126\n" +
 	"\benvelope\x18& \x01(\v2\x1a.holdfast.meta.v1.EnvelopeR\benvelope\x12\x17\n" +
-	"\aif_salt\x18' \x01(\fR\x06ifSaltB\a\n" +
+	"\aif_salt\x18' \x01(\fR\x06ifSalt\x12\x1d\n" +
+	"\n" +
+	"if_current\x18( \x01(\bR\tifCurrentB\a\n" +
 	"\x05_tagsB\r\n" +
 	"\v_legal_holdB\x06\n" +
 	"\x04_aclB\x0e\n" +
@@ -9189,7 +9362,9 @@ const file_meta_proto_rawDesc = "" +
 	"\x05start\x18\x03 \x01(\bR\x05start\x12\x1b\n" +
 	"\tadd_bytes\x18\x04 \x01(\x04R\baddBytes\x12\x1d\n" +
 	"\n" +
-	"take_bytes\x18\x05 \x01(\x04R\ttakeBytes\"B\n" +
+	"take_bytes\x18\x05 \x01(\x04R\ttakeBytes\"'\n" +
+	"\tFenceKeys\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\x04R\brevision\"B\n" +
 	"\vInitCluster\x123\n" +
 	"\acluster\x18\x01 \x01(\v2\x19.holdfast.meta.v1.ClusterR\acluster\";\n" +
 	"\bSetLevel\x12\x14\n" +
@@ -9323,7 +9498,7 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\"\n" +
-	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\"\xbe\x03\n" +
+	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\"\xdb\x03\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
@@ -9339,7 +9514,8 @@ const file_meta_proto_rawDesc = "" +
 	"\x0elayout_version\x18\a \x01(\x04R\rlayoutVersion\x12\x12\n" +
 	"\x04done\x18\v \x01(\rR\x04done\x12 \n" +
 	"\vgenerations\x18F \x03(\rR\vgenerations\x12\x18\n" +
-	"\acounted\x18G \x01(\bR\acounted\"\xd1\x04\n" +
+	"\acounted\x18G \x01(\bR\acounted\x12\x1b\n" +
+	"\tkey_fence\x18H \x01(\x04R\bkeyFence\"\xd1\x04\n" +
 	"\aCurrent\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12\x1a\n" +
@@ -9672,7 +9848,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
 var file_meta_proto_goTypes = []any{
 	(Versioning)(0),            // 0: holdfast.meta.v1.Versioning
 	(Order)(0),                 // 1: holdfast.meta.v1.Order
@@ -9695,95 +9871,97 @@ var file_meta_proto_goTypes = []any{
 	(*Upload)(nil),             // 18: holdfast.meta.v1.Upload
 	(*Command)(nil),            // 19: holdfast.meta.v1.Command
 	(*PutVersion)(nil),         // 20: holdfast.meta.v1.PutVersion
-	(*DeleteVersion)(nil),      // 21: holdfast.meta.v1.DeleteVersion
-	(*UpdateVersion)(nil),      // 22: holdfast.meta.v1.UpdateVersion
-	(*CreateUpload)(nil),       // 23: holdfast.meta.v1.CreateUpload
-	(*PutPart)(nil),            // 24: holdfast.meta.v1.PutPart
-	(*CompleteUpload)(nil),     // 25: holdfast.meta.v1.CompleteUpload
-	(*CompletePart)(nil),       // 26: holdfast.meta.v1.CompletePart
-	(*AbortUpload)(nil),        // 27: holdfast.meta.v1.AbortUpload
-	(*SwapDrives)(nil),         // 28: holdfast.meta.v1.SwapDrives
-	(*Swap)(nil),               // 29: holdfast.meta.v1.Swap
-	(*ReserveGenerations)(nil), // 30: holdfast.meta.v1.ReserveGenerations
-	(*SwapLayout)(nil),         // 31: holdfast.meta.v1.SwapLayout
-	(*CountData)(nil),          // 32: holdfast.meta.v1.CountData
-	(*AckGarbage)(nil),         // 33: holdfast.meta.v1.AckGarbage
-	(*AckRepair)(nil),          // 34: holdfast.meta.v1.AckRepair
-	(*QueueRepair)(nil),        // 35: holdfast.meta.v1.QueueRepair
-	(*CloseBucket)(nil),        // 36: holdfast.meta.v1.CloseBucket
-	(*OpenBucket)(nil),         // 37: holdfast.meta.v1.OpenBucket
-	(*CreateBucket)(nil),       // 38: holdfast.meta.v1.CreateBucket
-	(*MarkBucket)(nil),         // 39: holdfast.meta.v1.MarkBucket
-	(*DeleteBucket)(nil),       // 40: holdfast.meta.v1.DeleteBucket
-	(*PutDrive)(nil),           // 41: holdfast.meta.v1.PutDrive
-	(*PutNode)(nil),            // 42: holdfast.meta.v1.PutNode
-	(*PutSettings)(nil),        // 43: holdfast.meta.v1.PutSettings
-	(*GrantQuota)(nil),         // 44: holdfast.meta.v1.GrantQuota
-	(*InitCluster)(nil),        // 45: holdfast.meta.v1.InitCluster
-	(*SetLevel)(nil),           // 46: holdfast.meta.v1.SetLevel
-	(*SetScheme)(nil),          // 47: holdfast.meta.v1.SetScheme
-	(*UpdateBucket)(nil),       // 48: holdfast.meta.v1.UpdateBucket
-	(*PutDocuments)(nil),       // 49: holdfast.meta.v1.PutDocuments
-	(*DocumentChange)(nil),     // 50: holdfast.meta.v1.DocumentChange
-	(*Document)(nil),           // 51: holdfast.meta.v1.Document
-	(*Bucket)(nil),             // 52: holdfast.meta.v1.Bucket
-	(*Drive)(nil),              // 53: holdfast.meta.v1.Drive
-	(*Node)(nil),               // 54: holdfast.meta.v1.Node
-	(*Settings)(nil),           // 55: holdfast.meta.v1.Settings
-	(*ClusterLayout)(nil),      // 56: holdfast.meta.v1.ClusterLayout
-	(*Cluster)(nil),            // 57: holdfast.meta.v1.Cluster
-	(*Result)(nil),             // 58: holdfast.meta.v1.Result
-	(*Current)(nil),            // 59: holdfast.meta.v1.Current
-	(*Usage)(nil),              // 60: holdfast.meta.v1.Usage
-	(*WriterUsage)(nil),        // 61: holdfast.meta.v1.WriterUsage
-	(*Release)(nil),            // 62: holdfast.meta.v1.Release
-	(*SchemeUsage)(nil),        // 63: holdfast.meta.v1.SchemeUsage
-	(*Garbage)(nil),            // 64: holdfast.meta.v1.Garbage
-	(*Query)(nil),              // 65: holdfast.meta.v1.Query
-	(*GetVersion)(nil),         // 66: holdfast.meta.v1.GetVersion
-	(*ListObjects)(nil),        // 67: holdfast.meta.v1.ListObjects
-	(*ListVersions)(nil),       // 68: holdfast.meta.v1.ListVersions
-	(*GetUsage)(nil),           // 69: holdfast.meta.v1.GetUsage
-	(*UploadScan)(nil),         // 70: holdfast.meta.v1.UploadScan
-	(*GetUpload)(nil),          // 71: holdfast.meta.v1.GetUpload
-	(*ListParts)(nil),          // 72: holdfast.meta.v1.ListParts
-	(*ListUploads)(nil),        // 73: holdfast.meta.v1.ListUploads
-	(*GetSchemeUsage)(nil),     // 74: holdfast.meta.v1.GetSchemeUsage
-	(*GetData)(nil),            // 75: holdfast.meta.v1.GetData
-	(*ScanData)(nil),           // 76: holdfast.meta.v1.ScanData
-	(*ScanGarbage)(nil),        // 77: holdfast.meta.v1.ScanGarbage
-	(*ScanRepair)(nil),         // 78: holdfast.meta.v1.ScanRepair
-	(*GetBucket)(nil),          // 79: holdfast.meta.v1.GetBucket
-	(*ListBuckets)(nil),        // 80: holdfast.meta.v1.ListBuckets
-	(*GetCluster)(nil),         // 81: holdfast.meta.v1.GetCluster
-	(*ListDrives)(nil),         // 82: holdfast.meta.v1.ListDrives
-	(*ListNodes)(nil),          // 83: holdfast.meta.v1.ListNodes
-	(*GetSettings)(nil),        // 84: holdfast.meta.v1.GetSettings
-	(*ListDocuments)(nil),      // 85: holdfast.meta.v1.ListDocuments
-	(*GetLayout)(nil),          // 86: holdfast.meta.v1.GetLayout
-	(*Answer)(nil),             // 87: holdfast.meta.v1.Answer
-	(*Entry)(nil),              // 88: holdfast.meta.v1.Entry
-	(*DataRecord)(nil),         // 89: holdfast.meta.v1.DataRecord
-	(*Outgoing)(nil),           // 90: holdfast.meta.v1.Outgoing
-	(*Subscriber)(nil),         // 91: holdfast.meta.v1.Subscriber
-	(*EventSource)(nil),        // 92: holdfast.meta.v1.EventSource
-	(*Replicated)(nil),         // 93: holdfast.meta.v1.Replicated
-	(*Event)(nil),              // 94: holdfast.meta.v1.Event
-	(*Outbox)(nil),             // 95: holdfast.meta.v1.Outbox
-	(*NoteReplicated)(nil),     // 96: holdfast.meta.v1.NoteReplicated
-	(*Noted)(nil),              // 97: holdfast.meta.v1.Noted
-	(*PostEvents)(nil),         // 98: holdfast.meta.v1.PostEvents
-	(*AckEvents)(nil),          // 99: holdfast.meta.v1.AckEvents
-	(*TargetState)(nil),        // 100: holdfast.meta.v1.TargetState
-	(*Acked)(nil),              // 101: holdfast.meta.v1.Acked
-	(*ListOutboxes)(nil),       // 102: holdfast.meta.v1.ListOutboxes
-	(*ReadOutbox)(nil),         // 103: holdfast.meta.v1.ReadOutbox
-	nil,                        // 104: holdfast.meta.v1.Manifest.HeadersEntry
-	nil,                        // 105: holdfast.meta.v1.Manifest.MetadataEntry
-	nil,                        // 106: holdfast.meta.v1.Upload.HeadersEntry
-	nil,                        // 107: holdfast.meta.v1.Upload.MetadataEntry
-	nil,                        // 108: holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	nil,                        // 109: holdfast.meta.v1.Bucket.DocumentsEntry
+	(*SourceCondition)(nil),    // 21: holdfast.meta.v1.SourceCondition
+	(*DeleteVersion)(nil),      // 22: holdfast.meta.v1.DeleteVersion
+	(*UpdateVersion)(nil),      // 23: holdfast.meta.v1.UpdateVersion
+	(*CreateUpload)(nil),       // 24: holdfast.meta.v1.CreateUpload
+	(*PutPart)(nil),            // 25: holdfast.meta.v1.PutPart
+	(*CompleteUpload)(nil),     // 26: holdfast.meta.v1.CompleteUpload
+	(*CompletePart)(nil),       // 27: holdfast.meta.v1.CompletePart
+	(*AbortUpload)(nil),        // 28: holdfast.meta.v1.AbortUpload
+	(*SwapDrives)(nil),         // 29: holdfast.meta.v1.SwapDrives
+	(*Swap)(nil),               // 30: holdfast.meta.v1.Swap
+	(*ReserveGenerations)(nil), // 31: holdfast.meta.v1.ReserveGenerations
+	(*SwapLayout)(nil),         // 32: holdfast.meta.v1.SwapLayout
+	(*CountData)(nil),          // 33: holdfast.meta.v1.CountData
+	(*AckGarbage)(nil),         // 34: holdfast.meta.v1.AckGarbage
+	(*AckRepair)(nil),          // 35: holdfast.meta.v1.AckRepair
+	(*QueueRepair)(nil),        // 36: holdfast.meta.v1.QueueRepair
+	(*CloseBucket)(nil),        // 37: holdfast.meta.v1.CloseBucket
+	(*OpenBucket)(nil),         // 38: holdfast.meta.v1.OpenBucket
+	(*CreateBucket)(nil),       // 39: holdfast.meta.v1.CreateBucket
+	(*MarkBucket)(nil),         // 40: holdfast.meta.v1.MarkBucket
+	(*DeleteBucket)(nil),       // 41: holdfast.meta.v1.DeleteBucket
+	(*PutDrive)(nil),           // 42: holdfast.meta.v1.PutDrive
+	(*PutNode)(nil),            // 43: holdfast.meta.v1.PutNode
+	(*PutSettings)(nil),        // 44: holdfast.meta.v1.PutSettings
+	(*GrantQuota)(nil),         // 45: holdfast.meta.v1.GrantQuota
+	(*FenceKeys)(nil),          // 46: holdfast.meta.v1.FenceKeys
+	(*InitCluster)(nil),        // 47: holdfast.meta.v1.InitCluster
+	(*SetLevel)(nil),           // 48: holdfast.meta.v1.SetLevel
+	(*SetScheme)(nil),          // 49: holdfast.meta.v1.SetScheme
+	(*UpdateBucket)(nil),       // 50: holdfast.meta.v1.UpdateBucket
+	(*PutDocuments)(nil),       // 51: holdfast.meta.v1.PutDocuments
+	(*DocumentChange)(nil),     // 52: holdfast.meta.v1.DocumentChange
+	(*Document)(nil),           // 53: holdfast.meta.v1.Document
+	(*Bucket)(nil),             // 54: holdfast.meta.v1.Bucket
+	(*Drive)(nil),              // 55: holdfast.meta.v1.Drive
+	(*Node)(nil),               // 56: holdfast.meta.v1.Node
+	(*Settings)(nil),           // 57: holdfast.meta.v1.Settings
+	(*ClusterLayout)(nil),      // 58: holdfast.meta.v1.ClusterLayout
+	(*Cluster)(nil),            // 59: holdfast.meta.v1.Cluster
+	(*Result)(nil),             // 60: holdfast.meta.v1.Result
+	(*Current)(nil),            // 61: holdfast.meta.v1.Current
+	(*Usage)(nil),              // 62: holdfast.meta.v1.Usage
+	(*WriterUsage)(nil),        // 63: holdfast.meta.v1.WriterUsage
+	(*Release)(nil),            // 64: holdfast.meta.v1.Release
+	(*SchemeUsage)(nil),        // 65: holdfast.meta.v1.SchemeUsage
+	(*Garbage)(nil),            // 66: holdfast.meta.v1.Garbage
+	(*Query)(nil),              // 67: holdfast.meta.v1.Query
+	(*GetVersion)(nil),         // 68: holdfast.meta.v1.GetVersion
+	(*ListObjects)(nil),        // 69: holdfast.meta.v1.ListObjects
+	(*ListVersions)(nil),       // 70: holdfast.meta.v1.ListVersions
+	(*GetUsage)(nil),           // 71: holdfast.meta.v1.GetUsage
+	(*UploadScan)(nil),         // 72: holdfast.meta.v1.UploadScan
+	(*GetUpload)(nil),          // 73: holdfast.meta.v1.GetUpload
+	(*ListParts)(nil),          // 74: holdfast.meta.v1.ListParts
+	(*ListUploads)(nil),        // 75: holdfast.meta.v1.ListUploads
+	(*GetSchemeUsage)(nil),     // 76: holdfast.meta.v1.GetSchemeUsage
+	(*GetData)(nil),            // 77: holdfast.meta.v1.GetData
+	(*ScanData)(nil),           // 78: holdfast.meta.v1.ScanData
+	(*ScanGarbage)(nil),        // 79: holdfast.meta.v1.ScanGarbage
+	(*ScanRepair)(nil),         // 80: holdfast.meta.v1.ScanRepair
+	(*GetBucket)(nil),          // 81: holdfast.meta.v1.GetBucket
+	(*ListBuckets)(nil),        // 82: holdfast.meta.v1.ListBuckets
+	(*GetCluster)(nil),         // 83: holdfast.meta.v1.GetCluster
+	(*ListDrives)(nil),         // 84: holdfast.meta.v1.ListDrives
+	(*ListNodes)(nil),          // 85: holdfast.meta.v1.ListNodes
+	(*GetSettings)(nil),        // 86: holdfast.meta.v1.GetSettings
+	(*ListDocuments)(nil),      // 87: holdfast.meta.v1.ListDocuments
+	(*GetLayout)(nil),          // 88: holdfast.meta.v1.GetLayout
+	(*Answer)(nil),             // 89: holdfast.meta.v1.Answer
+	(*Entry)(nil),              // 90: holdfast.meta.v1.Entry
+	(*DataRecord)(nil),         // 91: holdfast.meta.v1.DataRecord
+	(*Outgoing)(nil),           // 92: holdfast.meta.v1.Outgoing
+	(*Subscriber)(nil),         // 93: holdfast.meta.v1.Subscriber
+	(*EventSource)(nil),        // 94: holdfast.meta.v1.EventSource
+	(*Replicated)(nil),         // 95: holdfast.meta.v1.Replicated
+	(*Event)(nil),              // 96: holdfast.meta.v1.Event
+	(*Outbox)(nil),             // 97: holdfast.meta.v1.Outbox
+	(*NoteReplicated)(nil),     // 98: holdfast.meta.v1.NoteReplicated
+	(*Noted)(nil),              // 99: holdfast.meta.v1.Noted
+	(*PostEvents)(nil),         // 100: holdfast.meta.v1.PostEvents
+	(*AckEvents)(nil),          // 101: holdfast.meta.v1.AckEvents
+	(*TargetState)(nil),        // 102: holdfast.meta.v1.TargetState
+	(*Acked)(nil),              // 103: holdfast.meta.v1.Acked
+	(*ListOutboxes)(nil),       // 104: holdfast.meta.v1.ListOutboxes
+	(*ReadOutbox)(nil),         // 105: holdfast.meta.v1.ReadOutbox
+	nil,                        // 106: holdfast.meta.v1.Manifest.HeadersEntry
+	nil,                        // 107: holdfast.meta.v1.Manifest.MetadataEntry
+	nil,                        // 108: holdfast.meta.v1.Upload.HeadersEntry
+	nil,                        // 109: holdfast.meta.v1.Upload.MetadataEntry
+	nil,                        // 110: holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	nil,                        // 111: holdfast.meta.v1.Bucket.DocumentsEntry
 }
 var file_meta_proto_depIdxs = []int32{
 	9,   // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
@@ -9793,156 +9971,158 @@ var file_meta_proto_depIdxs = []int32{
 	10,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
 	13,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
 	12,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
-	104, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
-	105, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
+	106, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
+	107, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
 	11,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
 	16,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
 	15,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
 	5,   // 12: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
 	12,  // 13: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
-	106, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
-	107, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
+	108, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
+	109, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
 	3,   // 16: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
 	4,   // 17: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
 	16,  // 18: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
 	20,  // 19: holdfast.meta.v1.Command.put_version:type_name -> holdfast.meta.v1.PutVersion
-	21,  // 20: holdfast.meta.v1.Command.delete_version:type_name -> holdfast.meta.v1.DeleteVersion
-	23,  // 21: holdfast.meta.v1.Command.create_upload:type_name -> holdfast.meta.v1.CreateUpload
-	24,  // 22: holdfast.meta.v1.Command.put_part:type_name -> holdfast.meta.v1.PutPart
-	25,  // 23: holdfast.meta.v1.Command.complete_upload:type_name -> holdfast.meta.v1.CompleteUpload
-	27,  // 24: holdfast.meta.v1.Command.abort_upload:type_name -> holdfast.meta.v1.AbortUpload
-	28,  // 25: holdfast.meta.v1.Command.swap_drives:type_name -> holdfast.meta.v1.SwapDrives
-	33,  // 26: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
-	34,  // 27: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
-	36,  // 28: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
-	37,  // 29: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
-	35,  // 30: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
-	22,  // 31: holdfast.meta.v1.Command.update_version:type_name -> holdfast.meta.v1.UpdateVersion
-	44,  // 32: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
-	30,  // 33: holdfast.meta.v1.Command.reserve_generations:type_name -> holdfast.meta.v1.ReserveGenerations
-	31,  // 34: holdfast.meta.v1.Command.swap_layout:type_name -> holdfast.meta.v1.SwapLayout
-	32,  // 35: holdfast.meta.v1.Command.count_data:type_name -> holdfast.meta.v1.CountData
-	38,  // 36: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
-	39,  // 37: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
-	40,  // 38: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
-	41,  // 39: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
-	45,  // 40: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
-	42,  // 41: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
-	43,  // 42: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
-	48,  // 43: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
-	49,  // 44: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
-	46,  // 45: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
-	47,  // 46: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
-	98,  // 47: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
-	96,  // 48: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
-	99,  // 49: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
-	90,  // 50: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
-	14,  // 51: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
-	17,  // 52: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 53: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 54: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
-	17,  // 55: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 56: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 57: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
-	16,  // 58: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
-	2,   // 59: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
-	12,  // 60: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
-	18,  // 61: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 62: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
-	26,  // 63: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
-	11,  // 64: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
-	17,  // 65: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 66: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 67: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
-	11,  // 68: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
-	29,  // 69: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
-	10,  // 70: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
-	52,  // 71: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
-	6,   // 72: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	53,  // 73: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
-	7,   // 74: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
-	54,  // 75: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
-	8,   // 76: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
-	55,  // 77: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
-	57,  // 78: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	108, // 79: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	0,   // 80: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	50,  // 81: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
-	6,   // 82: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	0,   // 83: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	109, // 84: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
-	7,   // 85: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
-	8,   // 86: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
-	57,  // 87: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
-	54,  // 88: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
-	53,  // 89: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
-	55,  // 90: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
-	14,  // 91: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
-	52,  // 92: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
-	60,  // 93: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
-	3,   // 94: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 95: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	60,  // 96: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
-	10,  // 97: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
-	66,  // 98: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
-	67,  // 99: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	71,  // 100: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	72,  // 101: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	73,  // 102: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	75,  // 103: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	76,  // 104: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	77,  // 105: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	78,  // 106: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
-	68,  // 107: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
-	69,  // 108: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	74,  // 109: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
-	79,  // 110: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	80,  // 111: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	81,  // 112: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	82,  // 113: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	83,  // 114: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	84,  // 115: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	86,  // 116: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	85,  // 117: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	102, // 118: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	103, // 119: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	70,  // 120: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
-	14,  // 121: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	88,  // 122: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	18,  // 123: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 124: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	89,  // 125: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	52,  // 126: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	57,  // 127: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	53,  // 128: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	54,  // 129: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	55,  // 130: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	56,  // 131: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	51,  // 132: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	60,  // 133: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	61,  // 134: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	63,  // 135: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
-	95,  // 136: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	94,  // 137: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	100, // 138: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	59,  // 139: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	18,  // 140: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 141: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	10,  // 142: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	91,  // 143: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	92,  // 144: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	93,  // 145: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	92,  // 146: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	97,  // 147: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	22,  // 148: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	94,  // 149: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	101, // 150: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	100, // 151: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	152, // [152:152] is the sub-list for method output_type
-	152, // [152:152] is the sub-list for method input_type
-	152, // [152:152] is the sub-list for extension type_name
-	152, // [152:152] is the sub-list for extension extendee
-	0,   // [0:152] is the sub-list for field type_name
+	22,  // 20: holdfast.meta.v1.Command.delete_version:type_name -> holdfast.meta.v1.DeleteVersion
+	24,  // 21: holdfast.meta.v1.Command.create_upload:type_name -> holdfast.meta.v1.CreateUpload
+	25,  // 22: holdfast.meta.v1.Command.put_part:type_name -> holdfast.meta.v1.PutPart
+	26,  // 23: holdfast.meta.v1.Command.complete_upload:type_name -> holdfast.meta.v1.CompleteUpload
+	28,  // 24: holdfast.meta.v1.Command.abort_upload:type_name -> holdfast.meta.v1.AbortUpload
+	29,  // 25: holdfast.meta.v1.Command.swap_drives:type_name -> holdfast.meta.v1.SwapDrives
+	34,  // 26: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
+	35,  // 27: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
+	37,  // 28: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
+	38,  // 29: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
+	36,  // 30: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
+	23,  // 31: holdfast.meta.v1.Command.update_version:type_name -> holdfast.meta.v1.UpdateVersion
+	45,  // 32: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
+	31,  // 33: holdfast.meta.v1.Command.reserve_generations:type_name -> holdfast.meta.v1.ReserveGenerations
+	32,  // 34: holdfast.meta.v1.Command.swap_layout:type_name -> holdfast.meta.v1.SwapLayout
+	33,  // 35: holdfast.meta.v1.Command.count_data:type_name -> holdfast.meta.v1.CountData
+	46,  // 36: holdfast.meta.v1.Command.fence_keys:type_name -> holdfast.meta.v1.FenceKeys
+	39,  // 37: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
+	40,  // 38: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
+	41,  // 39: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
+	42,  // 40: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
+	47,  // 41: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
+	43,  // 42: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
+	44,  // 43: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
+	50,  // 44: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
+	51,  // 45: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
+	48,  // 46: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
+	49,  // 47: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
+	100, // 48: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
+	98,  // 49: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
+	101, // 50: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
+	92,  // 51: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
+	14,  // 52: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
+	17,  // 53: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 54: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	21,  // 55: holdfast.meta.v1.PutVersion.if_source:type_name -> holdfast.meta.v1.SourceCondition
+	1,   // 56: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
+	17,  // 57: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 58: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 59: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
+	16,  // 60: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
+	2,   // 61: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
+	12,  // 62: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
+	18,  // 63: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 64: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
+	27,  // 65: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
+	11,  // 66: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
+	17,  // 67: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
+	0,   // 68: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
+	1,   // 69: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
+	11,  // 70: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
+	30,  // 71: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
+	10,  // 72: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
+	54,  // 73: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
+	6,   // 74: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	55,  // 75: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
+	7,   // 76: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
+	56,  // 77: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
+	8,   // 78: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
+	57,  // 79: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
+	59,  // 80: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
+	110, // 81: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	0,   // 82: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	52,  // 83: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
+	6,   // 84: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	0,   // 85: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	111, // 86: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	7,   // 87: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
+	8,   // 88: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
+	59,  // 89: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
+	56,  // 90: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
+	55,  // 91: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
+	57,  // 92: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
+	14,  // 93: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
+	54,  // 94: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
+	62,  // 95: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
+	3,   // 96: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	4,   // 97: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	62,  // 98: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
+	10,  // 99: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
+	68,  // 100: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
+	69,  // 101: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
+	73,  // 102: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	74,  // 103: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	75,  // 104: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	77,  // 105: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	78,  // 106: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	79,  // 107: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	80,  // 108: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	70,  // 109: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
+	71,  // 110: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
+	76,  // 111: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
+	81,  // 112: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	82,  // 113: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	83,  // 114: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	84,  // 115: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	85,  // 116: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	86,  // 117: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	88,  // 118: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	87,  // 119: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	104, // 120: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	105, // 121: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	72,  // 122: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	14,  // 123: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	90,  // 124: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	18,  // 125: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	13,  // 126: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	91,  // 127: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	54,  // 128: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	59,  // 129: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	55,  // 130: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	56,  // 131: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	57,  // 132: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	58,  // 133: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	53,  // 134: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	62,  // 135: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	63,  // 136: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	65,  // 137: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
+	97,  // 138: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	96,  // 139: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	102, // 140: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	61,  // 141: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	18,  // 142: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 143: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	10,  // 144: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	93,  // 145: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	94,  // 146: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	95,  // 147: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	94,  // 148: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	99,  // 149: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	23,  // 150: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	96,  // 151: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	103, // 152: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	102, // 153: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	154, // [154:154] is the sub-list for method output_type
+	154, // [154:154] is the sub-list for method input_type
+	154, // [154:154] is the sub-list for extension type_name
+	154, // [154:154] is the sub-list for extension extendee
+	0,   // [0:154] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -9968,6 +10148,7 @@ func file_meta_proto_init() {
 		(*Command_ReserveGenerations)(nil),
 		(*Command_SwapLayout)(nil),
 		(*Command_CountData)(nil),
+		(*Command_FenceKeys)(nil),
 		(*Command_CreateBucket)(nil),
 		(*Command_MarkBucket)(nil),
 		(*Command_DeleteBucket)(nil),
@@ -9983,10 +10164,10 @@ func file_meta_proto_init() {
 		(*Command_NoteReplicated)(nil),
 		(*Command_AckEvents)(nil),
 	}
-	file_meta_proto_msgTypes[12].OneofWrappers = []any{}
 	file_meta_proto_msgTypes[13].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[39].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[56].OneofWrappers = []any{
+	file_meta_proto_msgTypes[14].OneofWrappers = []any{}
+	file_meta_proto_msgTypes[41].OneofWrappers = []any{}
+	file_meta_proto_msgTypes[58].OneofWrappers = []any{
 		(*Query_GetVersion)(nil),
 		(*Query_ListObjects)(nil),
 		(*Query_GetUpload)(nil),
@@ -10016,7 +10197,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      9,
-			NumMessages:   101,
+			NumMessages:   103,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

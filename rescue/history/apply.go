@@ -46,11 +46,19 @@ func (g *Group) Apply(_ uint64, cmd *metapb.Command) error {
 	case *metapb.Command_GrantQuota:
 		g.grantQuota(cmd.Bucket, op.GrantQuota)
 		return g.err
+	case *metapb.Command_FenceKeys:
+		if !g.bucketState(cmd.Bucket).closed {
+			g.fences[string(cmd.Bucket)] = max(g.keyFence(cmd.Bucket), op.FenceKeys.Revision)
+		}
+		return g.err
 	}
 	if cmd.Key == "" {
 		return nil
 	}
 	c := &command{Command: cmd, g: g, object: encodeObjectKey(cmd.Bucket, cmd.Key)}
+	if c.isFenced(cmd.NewEnvelope()) {
+		return g.err
+	}
 	switch op := cmd.Op.(type) {
 	case *metapb.Command_PutVersion:
 		c.loadVersions()
@@ -122,6 +130,11 @@ func (c *command) putVersion(p *metapb.PutVersion) {
 	}
 	if len(c.versions) == 0 && c.g.bucketState(c.Bucket).closed || c.alreadyApplied(m.VersionId, p.Versioning) || !conditionHolds(p.Condition, c.current()) {
 		return
+	}
+	if s := p.IfSource; s != nil {
+		if i := c.indexOfVersion(s.VersionId); i < 0 || s.Current && i > 0 || !bytes.Equal(c.versions[i].Envelope.GetSalt(), s.Salt) {
+			return
+		}
 	}
 	m.ModifiedMs = cmp.Or(m.ModifiedMs, c.NowMs)
 	m.ChangedMs, m.Stores, m.ReplicationError = 0, nil, ""

@@ -25,6 +25,25 @@ func (g *Group) bucketState(bucket []byte) *closeState {
 	return c
 }
 
+// keyFence returns the lowest revision of a bucket that may admit an SSE-C envelope.
+func (g *Group) keyFence(bucket []byte) uint64 {
+	fence, ok := g.fences[string(bucket)]
+	if !ok {
+		b, err := g.records.Get(recordKey(tableKeyFence, bucket))
+		g.setErr(err)
+		if len(b) == 8 {
+			fence = binary.BigEndian.Uint64(b)
+		}
+		g.fences[string(bucket)] = fence
+	}
+	return fence
+}
+
+// isFenced reports whether the bucket's key fence prevents the command from storing env.
+func (c *command) isFenced(env *metapb.Envelope) bool {
+	return env != nil && env.Method == 0 && c.KeyRevision < c.g.keyFence(c.Bucket)
+}
+
 var errFound = errors.New("found")
 
 // closeBucket stops an empty bucket from accepting writes. It does nothing if the bucket has
@@ -39,6 +58,7 @@ func (g *Group) closeBucket(bucket []byte, op *metapb.CloseBucket) {
 		return
 	}
 	c.uploadsAborted = true
+	g.fences[string(bucket)] = 0
 	g.usage[string(bucket)] = &metapb.Usage{}
 	for _, u := range g.uploads {
 		if u.bucket == string(bucket) {

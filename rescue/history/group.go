@@ -22,6 +22,7 @@ type Group struct {
 	uploads map[string]*upload            // modified uploads, by upload ID
 	usage   map[string]*metapb.Usage      // by bucket
 	closed  map[string]*closeState        // by bucket
+	fences  map[string]uint64             // key fences, by bucket
 	data    map[string]bool               // data IDs added by replayed commands
 	err     error                         // first error from reading the records
 
@@ -51,7 +52,7 @@ func NewGroup(number uint32, records Records) *Group {
 	}
 	return &Group{
 		number: number, records: records, objects: map[string][]*metapb.Manifest{}, uploads: map[string]*upload{}, usage: map[string]*metapb.Usage{},
-		closed: map[string]*closeState{}, data: map[string]bool{}, CorruptKeys: map[string]bool{},
+		closed: map[string]*closeState{}, fences: map[string]uint64{}, data: map[string]bool{}, CorruptKeys: map[string]bool{},
 	}
 }
 

@@ -18,6 +18,7 @@ const (
 	tableGarbage  = 'g'
 	tableUsage    = 'U'
 	tableClosed   = 'x'
+	tableKeyFence = 'f'
 	tableBucket   = 'B'
 	tableDrive    = 'D'
 	tableNode     = 'N'

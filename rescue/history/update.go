@@ -24,7 +24,7 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	}
 	old := c.versions[i]
 	exactTies := u.Replica && c.Needs >= uint32(release.ReplicaTies)
-	if u.Replica && !isNewerUpdate(u, old, exactTies) || u.Envelope != nil && !canReplaceEnvelope(old, u, c.NowMs) {
+	if u.Replica && !isNewerUpdate(u, old, exactTies) || u.Envelope != nil && (u.IfCurrent && i > 0 || !canReplaceEnvelope(old, u, c.NowMs)) {
 		return
 	}
 	u = mergeReplicaLocks(old, u, c.NowMs)
@@ -47,7 +47,7 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 // canReplaceEnvelope reports whether the key rotation in u can be applied to m.
 func canReplaceEnvelope(m *metapb.Manifest, u *metapb.UpdateVersion, nowMs int64) bool {
 	old := m.Envelope
-	alone := &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion, Envelope: u.Envelope, IfSalt: u.IfSalt, Replication: u.Replication}
+	alone := &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion, Envelope: u.Envelope, IfSalt: u.IfSalt, IfCurrent: u.IfCurrent, Replication: u.Replication}
 	switch {
 	case old == nil, len(u.Envelope.Salt) == 0, !proto.Equal(u, alone), (old.Method == 0) != (u.Envelope.Method == 0):
 		return false

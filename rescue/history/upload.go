@@ -61,7 +61,7 @@ func (c *command) putPart(p *metapb.PutPart) {
 // completeUpload creates a version from the parts of a multipart upload.
 func (c *command) completeUpload(op *metapb.CompleteUpload) {
 	u := c.g.loadUpload(c.object, op.UploadId)
-	if u.Upload == nil || c.g.bucketState(c.Bucket).closed || len(op.Parts) == 0 {
+	if u.Upload == nil || c.g.bucketState(c.Bucket).closed || len(op.Parts) == 0 || c.isFenced(u.Envelope) {
 		return
 	}
 	m := &metapb.Manifest{
