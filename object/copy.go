@@ -6,6 +6,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 )
 
@@ -98,8 +99,22 @@ func (r CopyRequest) encryption() encryptionSpec { return encryptionSpec{r.Custo
 // canShareData reports whether the copy can reference the data of the source instead of rewriting
 // it.
 func (r CopyRequest) canShareData(t target, src resolvedVersion) bool {
-	sameKey := t.bucket == src.bucket && t.key == src.target.key
-	return src.remote == nil && sameKey && r.encryption().usesSameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
+	return src.remote == nil && src.isVersionOf(t) && r.encryption().usesSameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
+}
+
+func (v resolvedVersion) isVersionOf(t target) bool {
+	return t.bucket == v.bucket && t.key == v.target.key
+}
+
+// sourceCondition returns the condition that keeps a copy of an object onto itself from undoing a
+// concurrent key rotation. It returns nil if the copy needs no condition, or if some nodes do not
+// support it. An imported version without data may get an envelope during the copy.
+func (e *Engine) sourceCondition(t target, src resolvedVersion, r *CopyRequest) *metapb.SourceCondition {
+	m := src.manifest
+	if !src.isVersionOf(t) || m.Envelope == nil && m.Origin == nil || e.protocolLevel() < release.AtomicRotation {
+		return nil
+	}
+	return &metapb.SourceCondition{VersionId: m.VersionId, Salt: m.Envelope.GetSalt(), Current: r.Source.VersionID == ""}
 }
 
 func (v resolvedVersion) checksumAlgorithm() metapb.Checksum_Algorithm {
@@ -126,7 +141,8 @@ func (e *Engine) copyMetadataOnly(ctx context.Context, t target, src resolvedVer
 	if err := beforeCommit(t); err != nil {
 		return PutResult{}, err
 	}
-	res, err := e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), Versioning: t.versioning, ShareFrom: old.VersionId}, nil)
+	res, err := e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), IfSource: e.sourceCondition(t, src, &r),
+		Versioning: t.versioning, ShareFrom: old.VersionId}, nil)
 	res.Checksum = src.Checksum
 	return res, err
 }
@@ -142,7 +158,7 @@ func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r 
 	body := e.newSourcePipe(ctx, src, 0, src.Size)
 	defer body.Close()
 	return e.putVersion(ctx, PutRequest{Bucket: r.Bucket, Key: r.Key, Body: body, Size: src.Size, Customer: r.Customer, SSE: r.SSE,
-		Condition: r.Condition, Attributes: r.Attributes, Checksum: newChecksumRequest(algorithm), Events: r.Events}, version, beforeCommit)
+		Condition: r.Condition, Attributes: r.Attributes, Checksum: newChecksumRequest(algorithm), Events: r.Events}, version, e.sourceCondition(t, src, &r), beforeCommit)
 }
 
 // newChecksumRequest returns a Checksum that requests the given algorithm and has no expected

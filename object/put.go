@@ -6,6 +6,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
@@ -17,12 +18,13 @@ func (e *Engine) Put(ctx context.Context, r PutRequest) (PutResult, error) {
 	if err != nil {
 		return PutResult{}, err
 	}
-	return e.putVersion(ctx, r, version, func(target) error { return nil })
+	return e.putVersion(ctx, r, version, nil, func(target) error { return nil })
 }
 
 // putVersion stores an object under the given version ID. It calls beforeCommit with the bucket's
-// final settings, and aborts the write if beforeCommit returns an error.
-func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Version, beforeCommit func(target) error) (PutResult, error) {
+// final settings, and aborts the write if beforeCommit returns an error. ifSource is nil unless an
+// object is copied onto itself.
+func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Version, ifSource *metapb.SourceCondition, beforeCommit func(target) error) (PutResult, error) {
 	if r.Size > MaxPutSize {
 		return PutResult{}, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
@@ -63,7 +65,7 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 		e.discardShards(ctx, s.part)
 		return PutResult{}, err
 	}
-	return e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), Versioning: t.versioning}, s.sum)
+	return e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), IfSource: ifSource, Versioning: t.versioning}, s.sum)
 }
 
 // newManifest returns the manifest of a single-part object.
@@ -93,6 +95,9 @@ func (e *Engine) commitVersion(ctx context.Context, t target, m *metapb.Manifest
 	cmd := e.newCommand(t)
 	m.Writer = e.writerForCommand(cmd, m.Writer)
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: put}
+	if put.IfSource != nil {
+		cmd.Needs = max(cmd.Needs, uint32(release.AtomicRotation))
+	}
 	res, err := e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
 	if err != nil {
 		if definitelyFailed(err) && len(put.ShareFrom) == 0 {

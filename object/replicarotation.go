@@ -70,7 +70,7 @@ func (e *Engine) followRotation(ctx context.Context, t target, a *Adoption, chan
 		return err
 	}
 	t.admission = a.keyAdmission(nil)
-	switch _, err = e.commitEnvelope(ctx, t, m, env); kind.Of(err) {
+	switch _, err = e.commitEnvelope(ctx, t, m, env, false); kind.Of(err) {
 	case kind.AccessDenied:
 		return kind.New(kind.InvalidRequest, "The key rotation cannot be applied because the destination version is under retention or a legal hold. The old key remains valid")
 	case kind.Conflict:

@@ -71,7 +71,10 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 		return Info{}, err
 	}
 	t.admission.key = r.NewKey
-	if m, err = e.commitEnvelope(ctx, t, m, env); err != nil {
+	switch m, err = e.commitEnvelope(ctx, t, m, env, r.VersionID == ""); {
+	case kind.Is(err, kind.NoSuchVersion): // r may now refer to the version that replaced m
+		return Info{}, kind.New(kind.Conflict, "the version was replaced during the key rotation; retry the request")
+	case err != nil:
 		return Info{}, err
 	}
 	return infoFromManifest(t, m), nil
@@ -138,8 +141,9 @@ func (e *Engine) opensEnvelope(ctx context.Context, t target, env *metapb.Envelo
 }
 
 // commitEnvelope replaces the envelope of old with env, and returns the new manifest without its
-// parts. It returns kind.Conflict if the envelope has changed since old was read.
-func (e *Engine) commitEnvelope(ctx context.Context, t target, old *metapb.Manifest, env *metapb.Envelope) (*metapb.Manifest, error) {
+// parts. It returns kind.Conflict if the envelope has changed since old was read, or if ifCurrent is
+// set and old is no longer the current version.
+func (e *Engine) commitEnvelope(ctx context.Context, t target, old *metapb.Manifest, env *metapb.Envelope, ifCurrent bool) (*metapb.Manifest, error) {
 	u := &metapb.UpdateVersion{VersionId: old.VersionId, Envelope: env, IfSalt: old.GetEnvelope().GetSalt()}
 	if status := initialReplicationStatus(t.events); status != "" {
 		u.Replication = &status
@@ -147,6 +151,9 @@ func (e *Engine) commitEnvelope(ctx context.Context, t target, old *metapb.Manif
 	cmd := e.newCommand(t)
 	cmd.Needs = max(cmd.Needs, uint32(release.KeyRotation))
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
+	if ifCurrent && e.protocolLevel() >= release.AtomicRotation {
+		u.IfCurrent, cmd.Needs = true, max(cmd.Needs, uint32(release.AtomicRotation))
+	}
 	res, err := e.commit(ctx, t, cmd)
 	// The outcome is unknown. The command is safe to repeat, but if the retry is rejected, the
 	// first attempt may still have been applied.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"encoding/binary"
 	"fmt"
+	"math"
 	"strings"
 
 	"holdfast/internal/kind"
@@ -32,7 +33,12 @@ func listVersions(r Reader, bucket []byte, q *metapb.ListVersions) (*metapb.Answ
 		if err != nil {
 			return nil, err
 		}
-		if !exists {
+		switch {
+		case !exists && q.Envelopes && len(q.VersionAfter) > 0:
+			// An older version may have moved to the position of the deleted marker. A scan of the
+			// envelopes may repeat a version but must not skip one, so it restarts the key.
+			after = math.MaxUint64
+		case !exists:
 			after = q.SequenceAfter
 		}
 		tail = binary.BigEndian.AppendUint64(nil, ^after)
