@@ -116,6 +116,8 @@ func newSimulationResult(subject *access.Subject, o *permissions.Outcome, forRoo
 
 func explainDecision(d policy.Decision) string {
 	switch {
+	case d.Prerequisite != "":
+		return "A wildcard grants this action only together with " + d.Prerequisite + ", which is denied. To allow the action separately, name it in the policy."
 	case d.Effect == policy.ExplicitDeny:
 		return "A Deny statement applies. It overrides every Allow."
 	case d.Source != nil:

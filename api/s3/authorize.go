@@ -113,8 +113,8 @@ func (c *call) reauthorizeSource(info *object.Info) error {
 
 func (c *call) reauthorizeIfChanged(lookup *authz.Lookup, info *object.Info) error {
 	previous := &lookup.Info
-	if !lookup.Done || lookup.Err == nil && previous.Owner == info.Owner && previous.Tags == info.Tags && string(previous.ACL) == string(info.ACL) &&
-		previous.SSE.Method == info.SSE.Method && previous.SSE.KeyID == info.SSE.KeyID {
+	if !lookup.Done || lookup.Err == nil && previous.VersionID == info.VersionID && previous.Owner == info.Owner && previous.Tags == info.Tags &&
+		string(previous.ACL) == string(info.ACL) && previous.SSE.Method == info.SSE.Method && previous.SSE.KeyID == info.SSE.KeyID {
 		return nil
 	}
 	*lookup = authz.Lookup{Done: true, Info: *info}

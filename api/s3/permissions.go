@@ -43,6 +43,9 @@ func permissionRow(requirement *authz.Requirement, op string) permissions.Row {
 	if requirement.VersionAction != "" && requirement.VersionAction != requirement.Action {
 		row.Permission += ", or " + requirement.VersionAction + " with a version ID"
 	}
+	if other := policy.Prerequisite(requirement.Action); other != "" {
+		row.Permission += " (through a [wildcard](#wildcards), only with " + other + ")"
+	}
 	if requirement.OwnerOnly {
 		row.Resource += " in the caller's account"
 	}

@@ -8,6 +8,7 @@ import (
 	"holdfast/api/s3/authz"
 	"holdfast/bucket/acl"
 	"holdfast/object"
+	"holdfast/proto/metapb"
 )
 
 // authzRequest returns the input for an authorization decision about the call.
@@ -26,7 +27,7 @@ func (s *Server) authzBucket(b *object.BucketInfo) authz.Bucket {
 	r := s.rulesFor(b)
 	return authz.Bucket{
 		Name: b.Name, Owner: b.Owner, Account: r.account, Policy: r.policy, BindsRoot: r.bindsRoot,
-		ACL: r.acl, ACLsEnabled: r.aclsEnabled(), Block: r.block,
+		ACL: r.acl, ACLsEnabled: r.aclsEnabled(), Block: r.block, Versioned: b.Versioning != metapb.Versioning_UNVERSIONED,
 	}
 }
 

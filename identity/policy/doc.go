@@ -39,6 +39,8 @@
 // names the session itself. Only the bucket policy or an ACL can allow an anonymous request. The
 // root user can do anything in its own account that is not explicitly denied.
 //
+// A wildcard or NotAction grants a few actions only together with their Prerequisite.
+//
 // For a caller with an identity provider's token, only the role's trust policy applies. It must
 // name the provider and have a condition on a claim that distinguishes the provider's users.
 //

@@ -54,13 +54,21 @@ type Decision struct {
 	Sid       string  // Sid of the statement, if any
 	Statement int     // index of the statement, or -1
 	Source    *Policy // the policy that contains the statement, or nil
+	// Prerequisite is set if a wildcard matches the action, but this other action is denied. The
+	// remaining fields then describe the denial of the other action.
+	Prerequisite string
 }
 
 // Allowed reports whether the request is allowed.
 func (d Decision) Allowed() bool { return d.Effect == Allow }
 
-// Reason explains a denial in AWS's wording. It reveals no names except the action.
+// Reason explains a denial in AWS's wording. It reveals no names except those of actions.
 func (d Decision) Reason(action string) string {
+	if other := d.Prerequisite; other != "" {
+		d.Prerequisite = ""
+		return "because a wildcard grants this action only together with " + other + ", which is denied " + d.Reason(other) +
+			"; name " + action + " in the policy to allow it separately"
+	}
 	switch d.Effect {
 	case ExplicitDeny:
 		if strings.HasPrefix(d.By, "identity") {
@@ -139,6 +147,15 @@ func collectMatches(e *env, p *Policies) (matches matchSet) {
 
 // Evaluate decides whether the policies allow or deny a request.
 func Evaluate(r *Request, p *Policies) Decision {
+	d := evaluateAction(r, p)
+	if d.Allowed() && Prerequisite(r.Action) != "" {
+		return checkPrerequisite(r, p, d)
+	}
+	return d
+}
+
+// evaluateAction is like Evaluate, but ignores the action's prerequisite.
+func evaluateAction(r *Request, p *Policies) Decision {
 	e := newEnv(r)
 	v := collectMatches(&e, p)
 	if v.deny.policy != nil {
@@ -147,16 +164,21 @@ func Evaluate(r *Request, p *Policies) Decision {
 	if v.bucketDeny.policy != nil && !isOwnerManagingPolicy(&e, p) {
 		return v.bucketDeny.decision(ExplicitDeny)
 	}
+	return v.decide(r, p)
+}
+
+// decide returns the decision for a request that no statement denies.
+func (s *matchSet) decide(r *Request, p *Policies) Decision {
 	if !canBucketPolicyAllow(r, p) {
-		v.bucket = statementMatch{}
+		s.bucket = statementMatch{}
 	}
 	switch {
 	case r.Principal.Type == Anonymous || r.Principal.Type == Service:
-		return v.decideWithoutAccount(p)
-	case r.Resource.owner() == "" || r.Resource.owner() == r.Principal.Account:
-		return v.decideSameAccount(r, p)
+		return s.decideWithoutAccount(p)
+	case r.isSameAccount():
+		return s.decideSameAccount(r, p)
 	}
-	return v.decideCrossAccount(r, p)
+	return s.decideCrossAccount(r, p)
 }
 
 // isOwnerManagingPolicy reports whether the bucket owner's root user is getting, putting or

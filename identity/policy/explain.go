@@ -16,6 +16,9 @@ func (d Decision) StatementJSON() string {
 // MissingConditionKeys returns the condition keys that could affect the decision but have no value
 // in r. It considers only statements that match the request's principal, action and resource.
 func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
+	if r.Prerequisite != nil {
+		keys = MissingConditionKeys(r.Prerequisite, p)
+	}
 	e := newEnv(r)
 	for _, one := range slices.Concat(p.Identity, p.Session, []*Policy{p.Bucket}) {
 		if one == nil {

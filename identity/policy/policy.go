@@ -224,6 +224,9 @@ func (s *statement) match(e *env) matchGrade {
 	if s.matchesAction(e.action) == s.notAction || !s.matchesResource(e) && !s.deniesAdminAction(e.action) {
 		return gradeNone
 	}
+	if e.ignoreWildcards && s.allow && !s.namesAction(e.action) {
+		return gradeNone
+	}
 	for i := range s.conditions {
 		if !s.isConditionMet(&s.conditions[i], e) {
 			return gradeNone

@@ -20,6 +20,14 @@ type Request struct {
 	// Cache, if not nil, caches condition results across all authorization checks for one HTTP
 	// request.
 	Cache *Cache
+	// Prerequisite is the request for the action's Prerequisite, with the condition keys of that
+	// action. If it is nil, only the action differs from this request.
+	Prerequisite *Request
+}
+
+// isSameAccount reports whether the resource belongs to the principal's account.
+func (r *Request) isSameAccount() bool {
+	return r.Resource.owner() == "" || r.Resource.owner() == r.Principal.Account
 }
 
 // Resource is the target of a request: a bucket, an object or any other ARN.
@@ -110,6 +118,8 @@ type env struct {
 	resource     string // the S3 resource ARN without s3Prefix; see resource.matches
 	arn          string
 	derivedValue [1]string // backs the slice that lookupKey returns for derived keys
+	// ignoreWildcards restricts Allow statements to the actions that they name.
+	ignoreWildcards bool
 }
 
 func newEnv(r *Request) env {

@@ -90,6 +90,7 @@ type Bucket struct {
 	ACL         *acl.List      // nil grants nothing
 	ACLsEnabled bool
 	Block       acl.PublicAccessBlock
+	Versioned   bool // versioning is enabled or suspended
 }
 
 // CopySource identifies the source object of a copy.

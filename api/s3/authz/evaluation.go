@@ -127,7 +127,7 @@ func (e *evaluation) checkKey(ctx context.Context, requirement *Requirement, b *
 // bucket may belong to different accounts. A missing object is reported only to callers who can
 // list the bucket.
 func (e *evaluation) checkObject(ctx context.Context, requirement *Requirement, b *Bucket, key string, input ConditionInput, lookup *Lookup) error {
-	if !lookup.Done && (b.ACLsEnabled || e.policiesUseObjectTags(b)) {
+	if !lookup.Done && (b.ACLsEnabled || e.policiesUseObject(b, requirement.Action, input)) {
 		lookup.Load(e.Resolver, b.Name, key, input.Version)
 		if lookup.Err != nil && !IsObjectMissing(lookup.Err) {
 			return lookup.Err
@@ -230,6 +230,9 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	}
 	req := policy.Request{Action: action, Resource: res, Principal: e.Principal.Principal, Time: e.Resolver.Time(), Cache: e.Cache}
 	req.Keys = collectConditionKeys(e.Resolver, action, &p, input)
+	if policy.Prerequisite(action) != "" {
+		req.Prerequisite = e.prerequisiteRequest(req, &p, b, input)
+	}
 	d := policy.Evaluate(&req, &p)
 	if e.Observe != nil {
 		e.Observe(req, p, d)
@@ -246,16 +249,33 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	return WithMissingAction(kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", e.Principal.ARN, action, res.String(), d.Reason(action)), action)
 }
 
+// prerequisiteRequest returns the request for the prerequisite of req's action. For a key rotation,
+// this is the request that would permanently delete the same version.
+func (e *evaluation) prerequisiteRequest(req policy.Request, p *policy.Policies, b *Bucket, input ConditionInput) *policy.Request {
+	req.Action = policy.Prerequisite(req.Action)
+	if req.Action == policy.DeleteObjectVersion && b != nil && !b.Versioned {
+		req.Action = policy.DeleteObject
+	}
+	if input.Version == "" && input.Object != nil {
+		input.Version = input.Object.VersionID
+	}
+	req.Keys = collectConditionKeys(e.Resolver, req.Action, p, input)
+	return &req
+}
+
 // ExistingTagPrefix is the prefix of the condition keys for the tags of an existing object.
 const ExistingTagPrefix = "s3:existingobjecttag/"
 
-// policiesUseObjectTags reports whether an applicable policy has a condition on the object's
-// existing tags.
-func (e *evaluation) policiesUseObjectTags(b *Bucket) bool {
-	usesTags := func(p *policy.Policy) bool {
-		return p != nil && slices.ContainsFunc(p.ConditionKeys(), func(k string) bool { return strings.HasPrefix(k, ExistingTagPrefix) })
+// policiesUseObject reports whether an applicable policy has a condition that requires a lookup:
+// on the object's existing tags, or on the ID of the current version that a rotation would change.
+func (e *evaluation) policiesUseObject(b *Bucket, action string, input ConditionInput) bool {
+	needsVersion := action == policy.UpdateObjectEncryption && input.Version == ""
+	usesObject := func(p *policy.Policy) bool {
+		return p != nil && slices.ContainsFunc(p.ConditionKeys(), func(k string) bool {
+			return strings.HasPrefix(k, ExistingTagPrefix) || needsVersion && k == "s3:versionid"
+		})
 	}
-	return usesTags(b.Policy) || slices.ContainsFunc(e.Principal.Policies, usesTags) || slices.ContainsFunc(e.Principal.Session, usesTags)
+	return usesObject(b.Policy) || slices.ContainsFunc(e.Principal.Policies, usesObject) || slices.ContainsFunc(e.Principal.Session, usesObject)
 }
 
 // collectConditionKeys returns the values of the condition keys that the policies refer to. It
