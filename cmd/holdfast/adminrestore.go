@@ -43,8 +43,11 @@ deleted that version, in which case the object is kept. Restored versions get th
 original version, but not its ACL or locks. Tag changes that did not create a new version are not
 undone.
 
-Some deleted objects cannot be copied: SSE-C objects whose key you do not provide, and objects with
-more than 2048 parts. They are restored by permanently removing their delete markers, so a later
+If the SSE-C key of a version is retired, its copy gets the first active registered key in
+--sse-c-key.
+
+Some deleted objects cannot be copied: SSE-C objects for which you provide no usable key, and objects
+with more than 2048 parts. They are restored by permanently removing their delete markers, so a later
 restore will not delete them again. The command lists the first 100 of them.
 
 ` + timeArgHelp + `

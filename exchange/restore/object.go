@@ -3,6 +3,7 @@ package restore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	"net/http"
 	"net/url"
@@ -29,6 +30,7 @@ const (
 	actionNone            action = iota
 	actionCompare                // the data is the same; restore only if the metadata differs
 	actionCopy                   // copy the old version
+	actionRekey                  // copy the old version under another SSE-C key
 	actionUndelete               // remove the delete markers that are newer than the old version
 	actionDelete                 // the object did not exist, so add a delete marker
 	actionSkipUnversioned        // versioning was not enabled
@@ -97,10 +99,13 @@ func (r *restorer) restoreObject(ctx context.Context, versions []client.Version)
 	case ctx.Err() != nil: // the outcome is unknown
 	case err != nil:
 		r.recordFailure(now.Key, err)
-	case act == actionCopy || act == actionUndelete:
+	case act == actionCopy || act == actionRekey || act == actionUndelete:
 		r.recordObject(func(n *Report) {
 			n.Restored++
 			n.Bytes += versions[at].Size
+			if act == actionRekey {
+				n.addNote(now.Key, fmt.Sprintf("its SSE-C key cannot be used for writes, so the restored version has the key %q", r.keys.substituteName))
+			}
 			if act == actionUndelete {
 				n.addNote(now.Key, "the object cannot be copied, so its delete marker is removed permanently; a later restore will not delete it again")
 			}
@@ -127,22 +132,32 @@ func (r *restorer) restoreObject(ctx context.Context, versions []client.Version)
 func (r *restorer) restoreVersion(ctx context.Context, versions []client.Version, act action) (action, error) {
 	now, then := &versions[0], &versions[len(versions)-1]
 	source, err := r.describeVersion(ctx, then.Key, then.ID, act == actionCompare)
-	if err == nil && act == actionCompare {
+	var copyKey *seal.CustomerKey
+	described := err == nil
+	if described {
+		copyKey, err = r.keys.forCopy(source.customerKey)
+	}
+	if described && act == actionCompare {
 		current, err := r.describeVersion(ctx, now.Key, now.ID, true)
 		switch {
-		case err == nil && maps.EqualFunc(source.header, current.header, slices.Equal):
+		case err == nil && maps.EqualFunc(source.header, current.header, slices.Equal) &&
+			(current.customerKey == source.customerKey || copyKey != nil && current.customerKey == copyKey):
 			return actionNone, nil
 		case err != nil && !errors.Is(err, errCustomerKeyRequired): // a version with an unknown SSE-C key is necessarily different
 			return act, err
 		}
 	}
 	if err == nil && !r.cfg.DryRun {
-		err = r.copyVersion(ctx, now, then, source)
+		err = r.copyVersion(ctx, now, then, source, copyKey)
 	}
-	// The version cannot be copied if its SSE-C key is missing or the object is too large. If all
+	if err == nil && copyKey != source.customerKey {
+		return actionRekey, nil
+	}
+	// The version cannot be copied if no SSE-C key is available or the object is too large. If all
 	// newer versions are delete markers, removing them still restores the version.
 	later := versions[:len(versions)-1]
-	if !errors.Is(err, errCustomerKeyRequired) && !client.IsCode(err, "EntityTooLarge") || slices.ContainsFunc(later, func(v client.Version) bool { return !v.Marker }) {
+	cannotCopy := errors.Is(err, errCustomerKeyRequired) || errors.Is(err, errKeyRejected) || client.IsCode(err, "EntityTooLarge")
+	if !cannotCopy || slices.ContainsFunc(later, func(v client.Version) bool { return !v.Marker }) {
 		return actionCopy, err
 	}
 	if r.cfg.DryRun {
@@ -168,7 +183,7 @@ const (
 // two versions with the same data are identical. Server-side encryption and storage class are
 // excluded, because they may legitimately differ between a version and its copy.
 var comparedHeaders = []string{
-	"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires", headerSSE + "-Customer-Key-Md5",
+	"Cache-Control", "Content-Disposition", "Content-Encoding", "Content-Language", "Content-Type", "Expires",
 }
 
 // uncopiedHeaders lists the headers that CopyObject does not preserve automatically.
@@ -248,13 +263,13 @@ func setCustomerKeyHeaders(c *client.Client, k *seal.CustomerKey, h http.Header,
 }
 
 // copyVersion makes an old version current by copying it, provided that the object has not changed
-// since it was listed.
-func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Version, source *versionInfo) error {
+// since it was listed. The copy gets the SSE-C key copyKey, if that is not nil.
+func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Version, source *versionInfo, copyKey *seal.CustomerKey) error {
 	newVersion := ""
 	err := r.withFailover(ctx, func(c *client.Client) (err error) {
 		h := source.copyHeaders.Clone()
-		for _, prefix := range []string{headerSSE, "X-Amz-Copy-Source-Server-Side-Encryption"} {
-			if err := setCustomerKeyHeaders(c, source.customerKey, h, prefix); err != nil {
+		for prefix, key := range map[string]*seal.CustomerKey{headerSSE: copyKey, "X-Amz-Copy-Source-Server-Side-Encryption": source.customerKey} {
+			if err := setCustomerKeyHeaders(c, key, h, prefix); err != nil {
 				return err
 			}
 		}
@@ -274,7 +289,7 @@ func (r *restorer) copyVersion(ctx context.Context, latest, wanted *client.Versi
 	//   - Another client changed the object.
 	//   - An earlier attempt succeeded, but its response was lost.
 	//   - The copy was slow, so the server sent the response headers before it knew the version ID.
-	current, headErr := r.headVersion(ctx, latest.Key, "", source.customerKey)
+	current, headErr := r.headVersion(ctx, latest.Key, "", copyKey)
 	if err == nil && headErr == nil {
 		return r.checkNewVersion(current.version, nil)
 	}

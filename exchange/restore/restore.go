@@ -52,7 +52,8 @@ type Config struct {
 	KeepNew bool
 	// DryRun reports what would change without modifying anything.
 	DryRun bool
-	// CustomerKeys holds the keys to try for SSE-C objects.
+	// CustomerKeys holds the keys to try for SSE-C objects. If the bucket no longer accepts the key
+	// of a version for writes, its copy gets the first of these keys that is registered and active.
 	CustomerKeys []*seal.CustomerKey
 	// Concurrency is the number of objects processed concurrently. Required.
 	Concurrency int
@@ -94,6 +95,7 @@ type Problem struct {
 type restorer struct {
 	cfg                 Config
 	expiryRules         []lifecycle.Rule // enabled rules that delete noncurrent versions
+	keys                writeKeys
 	stop                context.CancelCauseFunc
 	node                atomic.Int64 // index of the node to use, modulo len(cfg.Nodes)
 	consecutiveTimeouts atomic.Int64 // number of consecutive objects for which no node responded
@@ -110,6 +112,9 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	defer stop(nil)
 	r := &restorer{cfg: cfg, stop: stop, report: Report{RestoreTime: cfg.RestoreTime.UTC(), Problems: []Problem{}, Notes: []Problem{}}}
 	if err := r.checkBucket(ctx); err != nil {
+		return r.report, err
+	}
+	if err := r.loadWriteKeys(ctx); err != nil {
 		return r.report, err
 	}
 	var all errgroup.Group
