@@ -114,6 +114,8 @@ type Info struct {
 	HasWriter        bool       // the version was stored with Attributes.Writer, which Info omits
 	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
 	RewrappedMs      int64      // time of the last key rotation in place, in Unix milliseconds; 0 if none
+	// Deliveries holds the state of an SSE-C version at each destination that it was sent to.
+	Deliveries map[string]metapb.Delivery
 }
 
 // Range is an RFC 9110 byte range. It selects the bytes from First through Last, or from First to
@@ -209,8 +211,9 @@ type UpdateRequest struct {
 	Replication            string // new replication status, or empty; must not be combined with other changes
 	Store                  string // replication target that the status applies to; one of Stores
 	Stores                 []string
-	ReplicationError       string // reason for a FAILED status, in ASCII
-	IfRewrappedMs          *int64 // if set, the status is ignored unless Info.RewrappedMs still has this value
+	ReplicationError       string                     // reason for a FAILED status, in ASCII
+	IfRewrappedMs          *int64                     // if set, the status is ignored unless Info.RewrappedMs still has this value
+	Deliveries             map[string]metapb.Delivery // with Replication: entries to merge into Info.Deliveries
 	Events                 *metapb.Outgoing
 	EventsFunc             EventsFunc // overrides Events if not nil
 }

@@ -21,6 +21,9 @@ type SealedData struct {
 	// Blocked, if not nil, is the error to return instead of creating a version. Key rotations are
 	// still applied, so that a leaked key can be retired.
 	Blocked error
+	// RotationDenied, if not nil, is the reason that the envelope of an existing version must not be
+	// replaced.
+	RotationDenied error
 }
 
 // SupportsCiphertext reports whether all nodes can store SSE-C versions from other clusters.
@@ -29,7 +32,8 @@ func (e *Engine) SupportsCiphertext() bool { return e.protocolLevel() >= release
 // RestoreSealed stores an SSE-C version that was rescued without its encryption key. As with a
 // normal upload, the version becomes the newest one of its object. It keeps its version ID, because
 // the envelope is bound to that ID. If a.Sealed does not provide all the data, RestoreSealed
-// returns the position of the first missing part. It returns 0 once the version is stored.
+// returns the position of the first missing part. It returns 0 once the version is stored. If the
+// version exists, it follows a later key rotation.
 func (e *Engine) RestoreSealed(ctx context.Context, a *Adoption) (missingPart int, err error) {
 	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
 	if err != nil {
@@ -37,9 +41,12 @@ func (e *Engine) RestoreSealed(ctx context.Context, a *Adoption) (missingPart in
 	}
 	d := a.Sealed
 	a.ID, a.ETag, a.Size, a.Multipart, a.Modified, a.restore = d.Version, d.ETag, d.Size, d.Multipart, e.cfg.Now(), true
-	if existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{PlaceTo: 1}); existing != nil && !d.matchesManifest(existing) {
+	switch existing, err := e.queryVersion(ctx, t, a.ID.String(), &metapb.GetVersion{PlaceTo: 1}); {
+	case existing != nil && !d.matchesManifest(existing):
 		return 0, errCiphertextMismatch()
-	} else if !kind.Is(err, kind.NoSuchVersion) {
+	case existing != nil:
+		return 0, e.followRotation(ctx, t, a, true)
+	case !kind.Is(err, kind.NoSuchVersion):
 		return 0, err
 	}
 	return e.acceptSealed(ctx, t, a)
@@ -202,9 +209,10 @@ func (e *Engine) acceptSealedParts(ctx context.Context, t target, a *Adoption, e
 		return 0, err
 	case u == nil:
 		return 1, nil
-	// The key was rotated since the upload started. The version must never be created with the old
-	// envelope, because a lock would then prevent its replacement.
-	case !isSSEC(u.Envelope) || isNewerEnvelope(envelope, u.Envelope) || len(parts) > 0 && !bytes.Equal(parts[0].StreamId, d.Stream):
+	// The key was rotated or named since the upload started. The version must never be created with
+	// the old envelope, because a lock would then prevent its replacement.
+	case !isSSEC(u.Envelope) || isNewerEnvelope(envelope, u.Envelope) || u.Envelope.KeyName == "" && envelope.KeyName != "",
+		len(parts) > 0 && !bytes.Equal(parts[0].StreamId, d.Stream):
 		return 1, e.abortReplicaUpload(ctx, t, u)
 	case len(parts) == d.Skipped:
 		if parts, err = e.storeUploadFrames(ctx, t, d, u, parts); err != nil {

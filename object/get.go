@@ -257,7 +257,7 @@ func infoFromManifest(t target, m *metapb.Manifest) Info {
 		Attributes: Attributes{Headers: m.Headers, Metadata: m.Metadata, StorageClass: m.StorageClass, Tags: m.Tags,
 			Protection: protectionFromManifest(m), Owner: m.Owner, ACL: m.Acl},
 		Sealed: isSSEC(m.Envelope) || m.GetOrigin().GetCustomer(), SSE: sseFromEnvelope(m.Envelope), DeleteMarker: m.DeleteMarker, VersionID: formatVersionID(m, t.versioning),
-		Replication: m.Replication, ReplicationError: m.ReplicationError, RewrappedMs: m.Envelope.GetRewrappedMs(),
+		Replication: m.Replication, ReplicationError: m.ReplicationError, RewrappedMs: m.Envelope.GetRewrappedMs(), Deliveries: m.Deliveries,
 	}
 	if m.Multipart {
 		i.Parts = len(m.Parts)

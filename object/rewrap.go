@@ -26,7 +26,8 @@ type RewrapRequest struct {
 // timestamps and data do not change. It returns kind.AccessDenied if the version is locked.
 //
 // Rewrap is idempotent: if the version is already wrapped under NewKey instead of OldKey, it
-// succeeds without making a change. If OldKey equals NewKey, it records the key's registered name.
+// succeeds without making a change. If OldKey equals NewKey, it only records the key's registered
+// name, which a lock does not prevent.
 func (e *Engine) Rewrap(ctx context.Context, r RewrapRequest) (Info, error) {
 	if err := e.requireLevelForKeys(ctx, release.KeyRotation); err != nil {
 		return Info{}, err
@@ -64,7 +65,8 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 			return info, nil
 		}
 	}
-	if err == nil && isSSEC(env) {
+	// A new key name alone must not start the replication of a version that predates the rules.
+	if err == nil && isSSEC(env) && (m.Replication != "" || env.RewrappedMs > m.Envelope.RewrappedMs) {
 		t, err = e.refreshEvents(ctx, t, r.Events)
 	}
 	if err != nil {
@@ -114,10 +116,13 @@ func (e *Engine) rewrapEnvelope(ctx context.Context, t target, m *metapb.Manifes
 		return nil, err
 	}
 	env.RewrappedMs = m.Envelope.RewrappedMs + 1
-	// If the key is unchanged, advance the timestamp by only 1 ms, so that a real rotation that has
-	// not yet arrived from another site takes precedence.
+	// If the key is unchanged, keep the envelope, so that locked replicas stay up to date. During an
+	// upgrade, advance the timestamp by only 1 ms instead, so that a real rotation that has not yet
+	// arrived from another site takes precedence.
 	if !r.OldKey.Equal(r.NewKey) {
 		env.RewrappedMs = max(env.RewrappedMs, e.cfg.Now().UnixMilli())
+	} else if isSSEC(env) && e.TracksDeliveries() {
+		env = withKeyName(m.Envelope, env.KeyName, false)
 	}
 	return env, nil
 }
@@ -150,6 +155,9 @@ func (e *Engine) commitEnvelope(ctx context.Context, t target, old *metapb.Manif
 	}
 	cmd := e.newCommand(t)
 	cmd.Needs = max(cmd.Needs, uint32(release.KeyRotation))
+	if e.TracksDeliveries() {
+		cmd.Needs = max(cmd.Needs, uint32(release.Deliveries))
+	}
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
 	if ifCurrent && e.protocolLevel() >= release.AtomicRotation {
 		u.IfCurrent, cmd.Needs = true, max(cmd.Needs, uint32(release.AtomicRotation))

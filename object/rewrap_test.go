@@ -87,9 +87,12 @@ func TestRewrapTimeAdvancesOnlyWithNewKey(t *testing.T) {
 	old := newCustomerKey(t, 1)
 	s.put("key", nil, old)
 	start := time.Now().UnixMilli()
-	must(t, s.rewrap(RewrapRequest{Key: "key", OldKey: old, NewKey: newCustomerKey(t, 1)}))
-	if got := s.envelopeOf("key").RewrappedMs; got != 1 {
-		t.Errorf("with the same key: %d, want 1", got)
+	for want, level := range []release.Level{release.Deliveries, release.KeyRotation} {
+		s.cfg.Level = func() release.Level { return level }
+		must(t, s.rewrap(RewrapRequest{Key: "key", OldKey: old, NewKey: newCustomerKey(t, 1)}))
+		if got := s.envelopeOf("key").RewrappedMs; got != int64(want) {
+			t.Errorf("with the same key at level %d: %d, want %d", level, got, want)
+		}
 	}
 	must(t, s.rewrap(RewrapRequest{Key: "key", OldKey: old, NewKey: newCustomerKey(t, 2)}))
 	if got := s.envelopeOf("key").RewrappedMs; got < start {

@@ -84,13 +84,16 @@ func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
 			return Info{}, err
 		}
 	}
+	cmd := e.newCommand(t)
 	if r.Replication != "" {
 		u.Replication, u.Store, u.Stores, u.ReplicationError = &r.Replication, r.Store, r.Stores, r.ReplicationError
 		u.IfRewrappedMs = r.IfRewrappedMs
+		if len(r.Deliveries) > 0 {
+			u.Deliveries, cmd.Needs = r.Deliveries, uint32(release.Deliveries)
+		}
 	} else if t.order != metapb.Order_COMMIT {
 		u.ChangedMs = e.cfg.Now().UnixMilli()
 	}
-	cmd := e.newCommand(t)
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
 	res, err := e.commit(ctx, t, cmd)
 	if err != nil {
@@ -106,10 +109,13 @@ func (e *Engine) RecordReplicationStatus(ctx context.Context, bucket string, upd
 	if err != nil {
 		return err
 	}
-	byGroup := map[uint32][]*metapb.Noted{}
+	byGroup, needs := map[uint32][]*metapb.Noted{}, release.Outbox
 	for i := range updates {
 		r := &updates[i]
 		u := &metapb.UpdateVersion{Replication: &r.Replication, Store: r.Store, Stores: r.Stores, ReplicationError: r.ReplicationError, IfRewrappedMs: r.IfRewrappedMs}
+		if len(r.Deliveries) > 0 {
+			u.Deliveries, needs = r.Deliveries, release.Deliveries
+		}
 		if u.VersionId, u.NullVersion, err = parseVersionID(r.VersionID); err != nil {
 			return err
 		}
@@ -118,7 +124,7 @@ func (e *Engine) RecordReplicationStatus(ctx context.Context, bucket string, upd
 	}
 	for group, noted := range byGroup {
 		for len(noted) > 0 {
-			cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.id[:], Needs: uint32(release.Outbox), Op: &metapb.Command_NoteReplicated{NoteReplicated: &metapb.NoteReplicated{Noted: noted}}}
+			cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.id[:], Needs: uint32(needs), Op: &metapb.Command_NoteReplicated{NoteReplicated: &metapb.NoteReplicated{Noted: noted}}}
 			res, err := e.cfg.Metadata.Apply(ctx, group, cmd)
 			if err != nil {
 				return err

@@ -41,13 +41,13 @@ func (c *call) eventSubscribers(b *object.BucketInfo, key, event, markerEvent st
 	if len(b.Documents[settingReplication]) == 0 {
 		return o
 	}
-	switch {
+	switch rules := c.s.rulesFor(b).replicas; {
 	case markerEvent != "": // only deletes that create a marker are replicated
-		o = c.addReplicationSubscribers(o, b, key, replicaMarker, true)
+		o = object.AddReplicationSubscribers(o, b, rules, key, replicaMarker, true)
 	case strings.HasPrefix(event, "ObjectCreated:"):
-		o = c.addReplicationSubscribers(o, b, key, replicaPut, false)
+		o = object.AddReplicationSubscribers(o, b, rules, key, replicaPut, false)
 	case !strings.HasPrefix(event, "ObjectAccessed:"):
-		o = c.addReplicationSubscribers(o, b, key, replicaChanged, false)
+		o = object.AddReplicationSubscribers(o, b, rules, key, replicaChanged, false)
 	}
 	if o != nil && o.Source == nil {
 		o.Source = c.eventSource(b)

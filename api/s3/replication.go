@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net/http"
@@ -160,28 +159,6 @@ const (
 	eventLock = "ObjectLock:Put"
 )
 
-// addReplicationSubscribers adds a subscriber to events for the target of each replication rule
-// that matches key. The replicator checks the rule's other conditions when it sends the version.
-func (c *call) addReplicationSubscribers(events *metapb.Outgoing, b *object.BucketInfo, key, eventName string, isDeleteMarker bool) *metapb.Outgoing {
-	config := c.s.rulesFor(b).replicas
-	if config == nil {
-		return events
-	}
-	seen := map[string]bool{}
-	for i := range config.Rules {
-		r := &config.Rules[i]
-		if store := replicationTarget(b, r); r.Enabled && r.Filter.MatchesKey(key) && store != "" && !seen[store] {
-			seen[store] = true
-			events = object.AddSubscriber(events, &metapb.Subscriber{Target: store, Rule: r.ID, Name: eventName, Marker: isDeleteMarker})
-		}
-	}
-	return events
-}
-
-func replicationTarget(b *object.BucketInfo, r *replication.Rule) string {
-	return cmp.Or(r.Destination.TargetName(), string(b.Documents[object.DocumentReplicaStore]))
-}
-
 // Replicas provides access to the replication targets that the operator has defined.
 type Replicas interface {
 	// Find returns the name of the matching target, or "" if there is none. An empty name matches
@@ -335,7 +312,7 @@ func (c *call) releaseReplicationTargets(b *object.BucketInfo) {
 		return
 	}
 	for i := range config.Rules {
-		if err := c.s.cfg.Replicas.Release(c.ctx, replicationTarget(b, &config.Rules[i])); err != nil {
+		if err := c.s.cfg.Replicas.Release(c.ctx, object.ReplicationTarget(b, &config.Rules[i])); err != nil {
 			c.s.cfg.Logger.Warn("cannot remove the target of a deleted replication rule", "bucket", c.bucket, "error", err)
 		}
 	}

@@ -32,6 +32,8 @@ type outcome struct {
 	code   string // failure code defined by AWS or returned by the destination
 	reason string
 	denied error // the *replication.Denial that caused the failure, if any
+	// deliveries holds the changes to object.Info.Deliveries.
+	deliveries map[string]metapb.Delivery
 }
 
 // SendAll replicates the versions referenced by the events of one bucket. Events for the same key
@@ -96,20 +98,25 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		return nil, err
 	}
 	info.Bucket, info.Key = bucket, event.Key
+	deliveries := map[string]metapb.Delivery{}
 	for _, r := range p.applicableRules(rules, &info, event.Name) {
 		isHoldfast, err := p.supportsReplicaProtocol(ctx, r.Destination.BucketName())
 		if err != nil {
-			return nil, err // this error is not specific to the version
+			return deliveryUpdate(&info, version, deliveries), err // this error is not specific to the version
 		}
 		err = p.authorize(ctx, &rules, &info, r.Destination.BucketName())
+		destination, sendsData := rules.destinationName(r), false
 		switch {
 		case err != nil:
+		case isReplicaUpdate(r, destination, &info, event.Name):
+			err = p.updateSealed(ctx, r.Destination.BucketName(), destination, isHoldfast, &info, event.Name)
 		case isMetadataOnly(r, &info, event.Name):
 			err = p.replicateMetadata(ctx, r.Destination.BucketName(), isHoldfast, &info, event.Name)
 		default:
-			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
+			sendsData, err = true, p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
 			p.recordReplicated(&info, event.Name, err)
 		}
+		p.trackDelivery(deliveries, destination, &info, isHoldfast, sendsData, err)
 		err = classifyFutureDateError(err, &info)
 		code := failureCode(err)
 		denial := new(replication.Denial)
@@ -121,19 +128,20 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		case errors.Is(err, errNotNewest), errors.Is(err, errNoReplica):
 		case denied && alreadyReplicated(&info, event.Name):
 		case denied:
-			*out = outcome{replication.Failed, r, code, err.Error(), err}
+			*out = outcome{status: replication.Failed, rule: r, code: code, reason: err.Error(), denied: err}
 			p.mu.Lock()
 			p.incrementFailures(bucket)
 			p.mu.Unlock()
 		case err == nil && out.status == "":
 			*out = outcome{status: replication.Completed, rule: r}
 		case code != "":
-			*out = outcome{replication.Failed, r, code, err.Error(), out.denied}
+			*out = outcome{status: replication.Failed, rule: r, code: code, reason: err.Error(), denied: out.denied}
 			p.recordFailure(bucket, err)
 		case err != nil:
-			return nil, err
+			return deliveryUpdate(&info, version, deliveries), err
 		}
 	}
+	out.deliveries = deliveries
 	return p.recordOutcome(ctx, &rules, &info, event, version, out)
 }
 
@@ -186,10 +194,10 @@ func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, info *obje
 		out.status = replication.Completed
 	case out.status == "" && pending: // no target needs the version, so clear its status
 	case out.status == "", info.Replication == out.status && (out.status == replication.Completed || len(targets) == 1 && info.ReplicationError == reason):
-		return nil, nil
+		return deliveryUpdate(info, version, out.deliveries), nil
 	}
 	u := object.UpdateRequest{Bucket: info.Bucket, Key: info.Key, VersionID: version, Replication: out.status, Store: p.name, Stores: targets}
-	u.ReplicationError = reason
+	u.ReplicationError, u.Deliveries = reason, out.deliveries
 	if info.Sealed && p.engine.SupportsCiphertext() {
 		u.IfRewrappedMs = &info.RewrappedMs
 	}

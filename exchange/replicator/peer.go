@@ -24,6 +24,7 @@ type Engine interface {
 	Get(ctx context.Context, r object.GetRequest) (*object.Reader, error)
 	OpenSealed(ctx context.Context, bucket, key, version string) (*object.SealedVersion, error)
 	SupportsCiphertext() bool
+	TracksDeliveries() bool
 	LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*object.RemoteVersion, error)
 	Update(ctx context.Context, r object.UpdateRequest) (object.Info, error)
 	RecordReplicationStatus(ctx context.Context, bucket string, all []object.UpdateRequest) error

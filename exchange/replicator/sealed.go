@@ -20,14 +20,22 @@ var errNoReplica = errors.New("cannot rotate the SSE-C key: replica not found at
 
 func notEligibleError(reason string) error { return &permanentError{"SrcObjectNotEligible", reason} }
 
-// replicateSealed copies an SSE-C version to the destination as ciphertext. If the destination
-// already has the version, it receives the current envelope, tags and locks.
-func (p *Peer) replicateSealed(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, event string) error {
+// checkAcceptsSealed returns a permanent error if SSE-C versions cannot be sent to the destination.
+func (p *Peer) checkAcceptsSealed(isHoldfast bool) error {
 	switch {
 	case !isHoldfast:
 		return notEligibleError("the object is encrypted with SSE-C, and only the client has its key")
 	case !p.permissions.SSEC:
 		return notEligibleError("the object is encrypted with SSE-C, and the target was added without --replicate-sse-c")
+	}
+	return nil
+}
+
+// replicateSealed copies an SSE-C version to the destination as ciphertext. If the destination
+// already has the version, it receives the current envelope, tags and locks.
+func (p *Peer) replicateSealed(ctx context.Context, destBucket string, isHoldfast bool, info *object.Info, event string) error {
+	if err := p.checkAcceptsSealed(isHoldfast); err != nil {
+		return err
 	}
 	v, err := p.openSealed(ctx, info)
 	if err != nil {

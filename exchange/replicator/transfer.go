@@ -84,10 +84,10 @@ func (p *Peer) replicateMetadata(ctx context.Context, destBucket string, isHoldf
 	offer.VersionID, offer.Size = info.Identity.String(), max(1, info.Size)
 	// The change may have originated at the destination, so backdate it. With equal timestamps the
 	// stricter lock would win, and the local lock could override the destination's lock.
-	if event == eventExisting && !offer.Changed.IsZero() {
+	if (event == eventExisting || event == object.ReplicaForwarded) && !offer.Changed.IsZero() {
 		offer.Changed = offer.Changed.Add(-time.Millisecond)
 	}
-	if info.Sealed && info.RewrappedMs > 0 && p.permissions.SSEC {
+	if info.Sealed && p.permissions.SSEC {
 		offer.Size = info.Size // without a body, ciphertext never creates a version
 		return p.replicateRotation(ctx, destBucket, &offer)
 	}

@@ -121,6 +121,9 @@ const (
 	// AtomicRotation is the level at which a group rejects a key rotation, or a copy of an object onto
 	// itself, if the version that it read has been superseded or rotated.
 	AtomicRotation Level = 5
+	// Deliveries is the level at which an SSE-C version records the destinations that it was replicated
+	// to, and at which its key name can change without a new envelope.
+	Deliveries Level = 5
 )
 
 // The range of levels that this program supports.

@@ -41,7 +41,11 @@ func setAllFields(m protoreflect.Message, depth int) {
 		switch {
 		case f.IsMap():
 			for _, k := range []string{"", "b", "a", "long"} {
-				m.Mutable(f).Map().Set(protoreflect.ValueOfString(k).MapKey(), protoreflect.ValueOfString(k+k))
+				v := protoreflect.ValueOfString(k + k)
+				if f.MapValue().Kind() != protoreflect.StringKind {
+					v = value(f.MapValue(), m.Mutable(f).Map().NewValue)
+				}
+				m.Mutable(f).Map().Set(protoreflect.ValueOfString(k).MapKey(), v)
 			}
 		case f.IsList():
 			l := m.Mutable(f).List()

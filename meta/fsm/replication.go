@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
+	"maps"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
@@ -14,8 +16,15 @@ const (
 	// maxReplicationTargets is the maximum number of replication targets per version. It equals the
 	// maximum number of rules per bucket.
 	maxReplicationTargets = 1000
+	// replicationPending is the S3 replication status of a version that is waiting to be replicated.
+	replicationPending = "PENDING"
 	// replicationCompleted is the S3 replication status of a version that has been replicated.
 	replicationCompleted = "COMPLETED"
+	// replicationReplica is the S3 replication status of a version received from another site.
+	replicationReplica = "REPLICA"
+	// unknownDestinations is the entry of Manifest.Deliveries that stands for the destinations of a
+	// version that was replicated before release.Deliveries.
+	unknownDestinations = ""
 )
 
 // maxStatusUpdates is the maximum number of versions in one NoteReplicated command.
@@ -33,7 +42,7 @@ func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Res
 		}
 		if n.Update == nil || !proto.Equal(n.Update, &metapb.UpdateVersion{VersionId: n.Update.VersionId, NullVersion: n.Update.NullVersion,
 			Replication: n.Update.Replication, Store: n.Update.Store, Stores: n.Update.Stores, ReplicationError: n.Update.ReplicationError,
-			IfRewrappedMs: n.Update.IfRewrappedMs}) {
+			IfRewrappedMs: n.Update.IfRewrappedMs, Deliveries: n.Update.Deliveries}) {
 			return nil, reject(kind.InvalidArgument, "replication: an update may only change the replication status")
 		}
 		if err := checkUpdate(n.Update); err != nil {
@@ -58,12 +67,16 @@ func (a *applier) recordReplicationStatus(c *metapb.NoteReplicated) (*metapb.Res
 // setReplicationStatus records the outcome of a replication attempt in m. If there are several
 // targets, the status is COMPLETED once all targets have the version. It is FAILED as soon as any
 // target fails. An outcome that predates a key rotation is ignored, because the target still has
-// the old envelope.
+// the old envelope. A version never becomes COMPLETED while one of its replicas is outdated.
 func setReplicationStatus(m *metapb.Manifest, c *metapb.UpdateVersion) {
-	if c.IfRewrappedMs != nil && *c.IfRewrappedMs != m.Envelope.GetRewrappedMs() {
+	late := c.IfRewrappedMs != nil && *c.IfRewrappedMs != m.Envelope.GetRewrappedMs()
+	mergeDeliveries(m, c.Deliveries, late)
+	done := *c.Replication == replicationCompleted
+	// A transfer that is still pending, or that adds a replica to a completed version, changes only
+	// the deliveries.
+	if late || len(c.Deliveries) > 0 && (*c.Replication == replicationPending || done && m.Replication == replicationCompleted) {
 		return
 	}
-	done := *c.Replication == replicationCompleted
 	if c.Store != "" {
 		m.Stores = slices.DeleteFunc(m.Stores, func(s string) bool { return s == c.Store || !slices.Contains(c.Stores, s) })
 		if done {
@@ -76,5 +89,69 @@ func setReplicationStatus(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	m.Replication, m.ReplicationError = *c.Replication, c.ReplicationError
 	if done {
 		m.Stores = nil
+		if len(m.Deliveries) > 1 { // the rotation has found a replica
+			delete(m.Deliveries, unknownDestinations)
+		}
+	}
+	if done || m.Replication == "" {
+		clearStatusIfOutdated(m)
+	}
+}
+
+// mergeDeliveries adds the results of a replication attempt to m. If late is set, the key has been
+// rotated since the attempt started.
+func mergeDeliveries(m *metapb.Manifest, results map[string]metapb.Delivery, late bool) {
+	for _, name := range slices.Sorted(maps.Keys(results)) {
+		state := results[name]
+		if late {
+			state = min(state, metapb.Delivery_OUTDATED)
+		}
+		if old, known := m.Deliveries[name]; known || len(m.Deliveries) < maxReplicationTargets {
+			setDelivery(m, name, max(old, state))
+		}
+	}
+}
+
+func setDelivery(m *metapb.Manifest, name string, state metapb.Delivery) {
+	if m.Deliveries == nil {
+		m.Deliveries = map[string]metapb.Delivery{}
+	}
+	m.Deliveries[name] = state
+}
+
+// markReplicasOutdated records that no destination has the new envelope of m. The status is nil if
+// no rule replicates the rotation. If tracked is false, the command predates release.Deliveries.
+func markReplicasOutdated(m *metapb.Manifest, status *string, tracked bool) {
+	if m.Replication == replicationReplica || m.Envelope.Method != 0 {
+		return
+	}
+	if tracked && m.Replication == replicationCompleted && len(m.Deliveries) == 0 {
+		setDelivery(m, unknownDestinations, metapb.Delivery_OUTDATED)
+	}
+	for name, state := range m.Deliveries {
+		m.Deliveries[name] = min(state, metapb.Delivery_OUTDATED)
+	}
+	if tracked {
+		m.Stores = nil
+	}
+	switch {
+	case status != nil && (m.Replication != "" || len(m.Deliveries) > 0):
+		m.Replication, m.Stores, m.ReplicationError = *status, nil, ""
+	case m.Replication == replicationCompleted || m.Replication == "":
+		clearStatusIfOutdated(m)
+	}
+}
+
+// clearStatusIfOutdated removes the replication status of m, and records the reason, if a replica
+// may still have an envelope from before a key rotation. The caller has established that no rule
+// will update that replica. The status does not become FAILED, because the destination may have
+// been retired on purpose.
+func clearStatusIfOutdated(m *metapb.Manifest) {
+	for _, name := range slices.Sorted(maps.Keys(m.Deliveries)) {
+		if m.Deliveries[name] != metapb.Delivery_CURRENT && m.Envelope.GetRewrappedMs() > 0 {
+			m.Replication = ""
+			m.ReplicationError = "KeyRotationNotReplicated: no rule covers the replica at " + cmp.Or(name, "an earlier destination") + ", so it may still need an earlier key"
+			return
+		}
 	}
 }

@@ -6,11 +6,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 )
-
-// replicationReplica is the S3 replication status of a version received from another site.
-const replicationReplica = "REPLICA"
 
 var errRewrapLocked error = &rejection{kind.AccessDenied,
 	"The encryption of this version cannot be updated because it is protected by Object Lock (a retention period or a legal hold)."}
@@ -33,24 +31,27 @@ func checkRewrap(c *metapb.UpdateVersion) error {
 // Each envelope has a unique salt. A matching c.IfSalt therefore proves that the new envelope wraps
 // this version's object key, and that it does not overwrite a concurrent rotation. A locked version
 // is rejected regardless of the lock mode, because wrapping its object key with an unknown key
-// would effectively delete the version.
-func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, isCurrent bool, nowMs int64) (changed bool, err error) {
+// would effectively delete the version. Its key name can still change.
+func replaceEnvelope(m *metapb.Manifest, c *metapb.UpdateVersion, isCurrent bool, cmd *metapb.Command) (changed bool, err error) {
+	tracked := cmd.Needs >= uint32(release.Deliveries)
+	nameOnly := tracked && bytes.Equal(c.Envelope.Salt, c.IfSalt)
 	switch old := m.Envelope; {
 	case old == nil || (old.Method == 0) != (c.Envelope.Method == 0):
 		return false, reject(kind.InvalidRequest, "the new envelope does not match the version's type of encryption")
-	case bytes.Equal(old.Salt, c.Envelope.Salt):
+	case bytes.Equal(old.Salt, c.Envelope.Salt) && !nameOnly:
 		return false, nil
 	case !bytes.Equal(old.Salt, c.IfSalt):
 		return false, reject(kind.Conflict, "the version's envelope has changed")
 	case c.IfCurrent && !isCurrent:
 		return false, reject(kind.Conflict, "the current version has changed")
-	case checkUnlocked(m, nowMs, false) != nil:
+	case nameOnly:
+		changed = old.KeyName != c.Envelope.KeyName || old.KeyNameClaimed != c.Envelope.KeyNameClaimed
+		old.KeyName, old.KeyNameClaimed = c.Envelope.KeyName, c.Envelope.KeyNameClaimed
+		return changed, nil
+	case checkUnlocked(m, cmd.NowMs, false) != nil:
 		return false, errRewrapLocked
 	}
 	m.Envelope = c.Envelope
-	// No target has the new envelope yet.
-	if c.Replication != nil && m.Replication != "" && m.Replication != replicationReplica {
-		m.Replication, m.Stores, m.ReplicationError = *c.Replication, nil, ""
-	}
+	markReplicasOutdated(m, c.Replication, tracked)
 	return true, nil
 }

@@ -53,7 +53,7 @@ func (a *applier) updateVersion(c *metapb.UpdateVersion) (*metapb.Result, error)
 	}
 	if c.Envelope == nil {
 		applyUpdate(m, c, exactTies)
-	} else if changed, err := replaceEnvelope(m, c, sequence == cur.Sequence, a.cmd.NowMs); err != nil || !changed {
+	} else if changed, err := replaceEnvelope(m, c, sequence == cur.Sequence, a.cmd); err != nil || !changed {
 		m.Parts, m.PartRecords = nil, 0
 		return &metapb.Result{Found: true, Manifest: m}, err
 	}
@@ -110,7 +110,7 @@ func checkUpdate(c *metapb.UpdateVersion) error {
 	if n := len(c.VersionId); n != 0 && (n != id.Size || c.NullVersion) {
 		return reject(kind.InvalidArgument, "specify either a 16-byte version ID or the null version")
 	}
-	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || len(c.Stores) > maxReplicationTargets {
+	if len(c.GetReplication()) > maxNameLen || len(c.Store) > maxNameLen || len(c.ReplicationError) > maxNameLen || max(len(c.Stores), len(c.Deliveries)) > maxReplicationTargets {
 		return reject(kind.InvalidArgument, "the replication status is too long")
 	}
 	if err := checkRewrap(c); err != nil {

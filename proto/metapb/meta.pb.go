@@ -24,6 +24,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Delivery is the state of an SSE-C version at one replication destination.
+type Delivery int32
+
+const (
+	Delivery_UNCONFIRMED Delivery = 0 // a transfer was started, and may have created a replica
+	Delivery_OUTDATED    Delivery = 1 // the destination received the version with an earlier envelope
+	Delivery_CURRENT     Delivery = 2 // the destination has the current envelope, or deleted its replica
+)
+
+// Enum value maps for Delivery.
+var (
+	Delivery_name = map[int32]string{
+		0: "UNCONFIRMED",
+		1: "OUTDATED",
+		2: "CURRENT",
+	}
+	Delivery_value = map[string]int32{
+		"UNCONFIRMED": 0,
+		"OUTDATED":    1,
+		"CURRENT":     2,
+	}
+)
+
+func (x Delivery) Enum() *Delivery {
+	p := new(Delivery)
+	*p = x
+	return p
+}
+
+func (x Delivery) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Delivery) Descriptor() protoreflect.EnumDescriptor {
+	return file_meta_proto_enumTypes[0].Descriptor()
+}
+
+func (Delivery) Type() protoreflect.EnumType {
+	return &file_meta_proto_enumTypes[0]
+}
+
+func (x Delivery) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Delivery.Descriptor instead.
+func (Delivery) EnumDescriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{0}
+}
+
 type Versioning int32
 
 const (
@@ -57,11 +107,11 @@ func (x Versioning) String() string {
 }
 
 func (Versioning) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[0].Descriptor()
+	return file_meta_proto_enumTypes[1].Descriptor()
 }
 
 func (Versioning) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[0]
+	return &file_meta_proto_enumTypes[1]
 }
 
 func (x Versioning) Number() protoreflect.EnumNumber {
@@ -70,7 +120,7 @@ func (x Versioning) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Versioning.Descriptor instead.
 func (Versioning) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{0}
+	return file_meta_proto_rawDescGZIP(), []int{1}
 }
 
 // Order selects the position of a new version in a versioned bucket, so that clusters with the same
@@ -108,11 +158,11 @@ func (x Order) String() string {
 }
 
 func (Order) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[1].Descriptor()
+	return file_meta_proto_enumTypes[2].Descriptor()
 }
 
 func (Order) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[1]
+	return &file_meta_proto_enumTypes[2]
 }
 
 func (x Order) Number() protoreflect.EnumNumber {
@@ -121,7 +171,7 @@ func (x Order) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Order.Descriptor instead.
 func (Order) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{1}
+	return file_meta_proto_rawDescGZIP(), []int{2}
 }
 
 // Locks specifies how a replicated update may change the locks of the local version.
@@ -160,11 +210,11 @@ func (x Locks) String() string {
 }
 
 func (Locks) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[2].Descriptor()
+	return file_meta_proto_enumTypes[3].Descriptor()
 }
 
 func (Locks) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[2]
+	return &file_meta_proto_enumTypes[3]
 }
 
 func (x Locks) Number() protoreflect.EnumNumber {
@@ -173,7 +223,7 @@ func (x Locks) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Locks.Descriptor instead.
 func (Locks) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{2}
+	return file_meta_proto_rawDescGZIP(), []int{3}
 }
 
 type Checksum_Algorithm int32
@@ -233,11 +283,11 @@ func (x Checksum_Algorithm) String() string {
 }
 
 func (Checksum_Algorithm) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[3].Descriptor()
+	return file_meta_proto_enumTypes[4].Descriptor()
 }
 
 func (Checksum_Algorithm) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[3]
+	return &file_meta_proto_enumTypes[4]
 }
 
 func (x Checksum_Algorithm) Number() protoreflect.EnumNumber {
@@ -282,11 +332,11 @@ func (x Checksum_Type) String() string {
 }
 
 func (Checksum_Type) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[4].Descriptor()
+	return file_meta_proto_enumTypes[5].Descriptor()
 }
 
 func (Checksum_Type) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[4]
+	return &file_meta_proto_enumTypes[5]
 }
 
 func (x Checksum_Type) Number() protoreflect.EnumNumber {
@@ -331,11 +381,11 @@ func (x Retention_Mode) String() string {
 }
 
 func (Retention_Mode) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[5].Descriptor()
+	return file_meta_proto_enumTypes[6].Descriptor()
 }
 
 func (Retention_Mode) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[5]
+	return &file_meta_proto_enumTypes[6]
 }
 
 func (x Retention_Mode) Number() protoreflect.EnumNumber {
@@ -377,11 +427,11 @@ func (x Bucket_State) String() string {
 }
 
 func (Bucket_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[6].Descriptor()
+	return file_meta_proto_enumTypes[7].Descriptor()
 }
 
 func (Bucket_State) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[6]
+	return &file_meta_proto_enumTypes[7]
 }
 
 func (x Bucket_State) Number() protoreflect.EnumNumber {
@@ -431,11 +481,11 @@ func (x Drive_State) String() string {
 }
 
 func (Drive_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[7].Descriptor()
+	return file_meta_proto_enumTypes[8].Descriptor()
 }
 
 func (Drive_State) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[7]
+	return &file_meta_proto_enumTypes[8]
 }
 
 func (x Drive_State) Number() protoreflect.EnumNumber {
@@ -480,11 +530,11 @@ func (x Node_State) String() string {
 }
 
 func (Node_State) Descriptor() protoreflect.EnumDescriptor {
-	return file_meta_proto_enumTypes[8].Descriptor()
+	return file_meta_proto_enumTypes[9].Descriptor()
 }
 
 func (Node_State) Type() protoreflect.EnumType {
-	return &file_meta_proto_enumTypes[8]
+	return &file_meta_proto_enumTypes[9]
 }
 
 func (x Node_State) Number() protoreflect.EnumNumber {
@@ -1044,7 +1094,11 @@ type Manifest struct {
 	ReplicationError string   `protobuf:"bytes,33,opt,name=replication_error,json=replicationError,proto3" json:"replication_error,omitempty"` // why replication failed, in ASCII
 	// Unique ID of the user, role or account that stored the version, or empty if unknown. Stored
 	// since protocol level 3.
-	Writer        string `protobuf:"bytes,34,opt,name=writer,proto3" json:"writer,omitempty"`
+	Writer string `protobuf:"bytes,34,opt,name=writer,proto3" json:"writer,omitempty"`
+	// The destinations that an SSE-C version was sent to, as TARGET/BUCKET. An entry outlives the
+	// replication rule, because the replica does. The empty name stands for the unknown destinations
+	// of a version that was replicated before protocol level 5.
+	Deliveries    map[string]Delivery `protobuf:"bytes,40,rep,name=deliveries,proto3" json:"deliveries,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value,enum=holdfast.meta.v1.Delivery"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1266,6 +1320,13 @@ func (x *Manifest) GetWriter() string {
 		return x.Writer
 	}
 	return ""
+}
+
+func (x *Manifest) GetDeliveries() map[string]Delivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
 }
 
 // Origin is the location of an imported version's data until it has been copied.
@@ -2576,12 +2637,15 @@ type UpdateVersion struct {
 	IfRewrappedMs *int64 `protobuf:"varint,37,opt,name=if_rewrapped_ms,json=ifRewrappedMs,proto3,oneof" json:"if_rewrapped_ms,omitempty"`
 	// Replaces the version's envelope. The command fails with Conflict unless the current envelope's
 	// salt equals if_salt. The only other field that may be updated at the same time is replication.
-	// Added in protocol level 4.
+	// Added in protocol level 4. Since level 5, an envelope whose salt equals if_salt changes only
+	// the key name.
 	Envelope *Envelope `protobuf:"bytes,38,opt,name=envelope,proto3" json:"envelope,omitempty"`
 	IfSalt   []byte    `protobuf:"bytes,39,opt,name=if_salt,json=ifSalt,proto3" json:"if_salt,omitempty"`
 	// With envelope: fail with Conflict unless the version is the current one. Requires protocol
 	// level 5.
-	IfCurrent     bool `protobuf:"varint,40,opt,name=if_current,json=ifCurrent,proto3" json:"if_current,omitempty"`
+	IfCurrent bool `protobuf:"varint,40,opt,name=if_current,json=ifCurrent,proto3" json:"if_current,omitempty"`
+	// Entries to merge into Manifest.deliveries. Requires replication. Added in protocol level 5.
+	Deliveries    map[string]Delivery `protobuf:"bytes,50,rep,name=deliveries,proto3" json:"deliveries,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value,enum=holdfast.meta.v1.Delivery"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2747,6 +2811,13 @@ func (x *UpdateVersion) GetIfCurrent() bool {
 		return x.IfCurrent
 	}
 	return false
+}
+
+func (x *UpdateVersion) GetDeliveries() map[string]Delivery {
+	if x != nil {
+		return x.Deliveries
+	}
+	return nil
 }
 
 type CreateUpload struct {
@@ -9049,7 +9120,8 @@ const file_meta_proto_rawDesc = "" +
 	"\vmodified_ms\x18\t \x01(\x03R\n" +
 	"modifiedMs\x129\n" +
 	"\tplacement\x18\n" +
-	" \x01(\v2\x1b.holdfast.meta.v1.PlacementR\tplacement\"\xe7\b\n" +
+	" \x01(\v2\x1b.holdfast.meta.v1.PlacementR\tplacement\"\x8e\n" +
+	"\n" +
 	"\bManifest\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12!\n" +
@@ -9082,13 +9154,19 @@ const file_meta_proto_rawDesc = "" +
 	"changed_ms\x18\x1f \x01(\x03R\tchangedMs\x12\x16\n" +
 	"\x06stores\x18  \x03(\tR\x06stores\x12+\n" +
 	"\x11replication_error\x18! \x01(\tR\x10replicationError\x12\x16\n" +
-	"\x06writer\x18\" \x01(\tR\x06writer\x1a:\n" +
+	"\x06writer\x18\" \x01(\tR\x06writer\x12J\n" +
+	"\n" +
+	"deliveries\x18( \x03(\v2*.holdfast.meta.v1.Manifest.DeliveriesEntryR\n" +
+	"deliveries\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"V\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1aY\n" +
+	"\x0fDeliveriesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\x0e2\x1a.holdfast.meta.v1.DeliveryR\x05value:\x028\x01\"V\n" +
 	"\x06Origin\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x1a\n" +
@@ -9227,7 +9305,7 @@ const file_meta_proto_rawDesc = "" +
 	"\vreplication\x18! \x01(\tR\vreplication\x12\x1c\n" +
 	"\aif_tags\x18< \x01(\tH\x00R\x06ifTags\x88\x01\x01B\n" +
 	"\n" +
-	"\b_if_tags\"\xfd\x05\n" +
+	"\b_if_tags\"\xa9\a\n" +
 	"\rUpdateVersion\x12\x1d\n" +
 	"\n" +
 	"version_id\x18\x01 \x01(\fR\tversionId\x12!\n" +
@@ -9251,7 +9329,13 @@ const file_meta_proto_rawDesc = "" +
 	"\benvelope\x18& \x01(\v2\x1a.holdfast.meta.v1.EnvelopeR\benvelope\x12\x17\n" +
 	"\aif_salt\x18' \x01(\fR\x06ifSalt\x12\x1d\n" +
 	"\n" +
-	"if_current\x18( \x01(\bR\tifCurrentB\a\n" +
+	"if_current\x18( \x01(\bR\tifCurrent\x12O\n" +
+	"\n" +
+	"deliveries\x182 \x03(\v2/.holdfast.meta.v1.UpdateVersion.DeliveriesEntryR\n" +
+	"deliveries\x1aY\n" +
+	"\x0fDeliveriesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\x0e2\x1a.holdfast.meta.v1.DeliveryR\x05value:\x028\x01B\a\n" +
 	"\x05_tagsB\r\n" +
 	"\v_legal_holdB\x06\n" +
 	"\x04_aclB\x0e\n" +
@@ -9819,7 +9903,11 @@ const file_meta_proto_rawDesc = "" +
 	"\x06bucket\x18\x01 \x01(\fR\x06bucket\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x12\n" +
 	"\x04from\x18\x03 \x01(\x04R\x04from\x12\x14\n" +
-	"\x05limit\x18\x04 \x01(\rR\x05limit*9\n" +
+	"\x05limit\x18\x04 \x01(\rR\x05limit*6\n" +
+	"\bDelivery\x12\x0f\n" +
+	"\vUNCONFIRMED\x10\x00\x12\f\n" +
+	"\bOUTDATED\x10\x01\x12\v\n" +
+	"\aCURRENT\x10\x02*9\n" +
 	"\n" +
 	"Versioning\x12\x0f\n" +
 	"\vUNVERSIONED\x10\x00\x12\v\n" +
@@ -9847,282 +9935,289 @@ func file_meta_proto_rawDescGZIP() []byte {
 	return file_meta_proto_rawDescData
 }
 
-var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 9)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 103)
+var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 105)
 var file_meta_proto_goTypes = []any{
-	(Versioning)(0),            // 0: holdfast.meta.v1.Versioning
-	(Order)(0),                 // 1: holdfast.meta.v1.Order
-	(Locks)(0),                 // 2: holdfast.meta.v1.Locks
-	(Checksum_Algorithm)(0),    // 3: holdfast.meta.v1.Checksum.Algorithm
-	(Checksum_Type)(0),         // 4: holdfast.meta.v1.Checksum.Type
-	(Retention_Mode)(0),        // 5: holdfast.meta.v1.Retention.Mode
-	(Bucket_State)(0),          // 6: holdfast.meta.v1.Bucket.State
-	(Drive_State)(0),           // 7: holdfast.meta.v1.Drive.State
-	(Node_State)(0),            // 8: holdfast.meta.v1.Node.State
-	(*Layout)(nil),             // 9: holdfast.meta.v1.Layout
-	(*Placement)(nil),          // 10: holdfast.meta.v1.Placement
-	(*Checksum)(nil),           // 11: holdfast.meta.v1.Checksum
-	(*Envelope)(nil),           // 12: holdfast.meta.v1.Envelope
-	(*Part)(nil),               // 13: holdfast.meta.v1.Part
-	(*Manifest)(nil),           // 14: holdfast.meta.v1.Manifest
-	(*Origin)(nil),             // 15: holdfast.meta.v1.Origin
-	(*Retention)(nil),          // 16: holdfast.meta.v1.Retention
-	(*Condition)(nil),          // 17: holdfast.meta.v1.Condition
-	(*Upload)(nil),             // 18: holdfast.meta.v1.Upload
-	(*Command)(nil),            // 19: holdfast.meta.v1.Command
-	(*PutVersion)(nil),         // 20: holdfast.meta.v1.PutVersion
-	(*SourceCondition)(nil),    // 21: holdfast.meta.v1.SourceCondition
-	(*DeleteVersion)(nil),      // 22: holdfast.meta.v1.DeleteVersion
-	(*UpdateVersion)(nil),      // 23: holdfast.meta.v1.UpdateVersion
-	(*CreateUpload)(nil),       // 24: holdfast.meta.v1.CreateUpload
-	(*PutPart)(nil),            // 25: holdfast.meta.v1.PutPart
-	(*CompleteUpload)(nil),     // 26: holdfast.meta.v1.CompleteUpload
-	(*CompletePart)(nil),       // 27: holdfast.meta.v1.CompletePart
-	(*AbortUpload)(nil),        // 28: holdfast.meta.v1.AbortUpload
-	(*SwapDrives)(nil),         // 29: holdfast.meta.v1.SwapDrives
-	(*Swap)(nil),               // 30: holdfast.meta.v1.Swap
-	(*ReserveGenerations)(nil), // 31: holdfast.meta.v1.ReserveGenerations
-	(*SwapLayout)(nil),         // 32: holdfast.meta.v1.SwapLayout
-	(*CountData)(nil),          // 33: holdfast.meta.v1.CountData
-	(*AckGarbage)(nil),         // 34: holdfast.meta.v1.AckGarbage
-	(*AckRepair)(nil),          // 35: holdfast.meta.v1.AckRepair
-	(*QueueRepair)(nil),        // 36: holdfast.meta.v1.QueueRepair
-	(*CloseBucket)(nil),        // 37: holdfast.meta.v1.CloseBucket
-	(*OpenBucket)(nil),         // 38: holdfast.meta.v1.OpenBucket
-	(*CreateBucket)(nil),       // 39: holdfast.meta.v1.CreateBucket
-	(*MarkBucket)(nil),         // 40: holdfast.meta.v1.MarkBucket
-	(*DeleteBucket)(nil),       // 41: holdfast.meta.v1.DeleteBucket
-	(*PutDrive)(nil),           // 42: holdfast.meta.v1.PutDrive
-	(*PutNode)(nil),            // 43: holdfast.meta.v1.PutNode
-	(*PutSettings)(nil),        // 44: holdfast.meta.v1.PutSettings
-	(*GrantQuota)(nil),         // 45: holdfast.meta.v1.GrantQuota
-	(*FenceKeys)(nil),          // 46: holdfast.meta.v1.FenceKeys
-	(*InitCluster)(nil),        // 47: holdfast.meta.v1.InitCluster
-	(*SetLevel)(nil),           // 48: holdfast.meta.v1.SetLevel
-	(*SetScheme)(nil),          // 49: holdfast.meta.v1.SetScheme
-	(*UpdateBucket)(nil),       // 50: holdfast.meta.v1.UpdateBucket
-	(*PutDocuments)(nil),       // 51: holdfast.meta.v1.PutDocuments
-	(*DocumentChange)(nil),     // 52: holdfast.meta.v1.DocumentChange
-	(*Document)(nil),           // 53: holdfast.meta.v1.Document
-	(*Bucket)(nil),             // 54: holdfast.meta.v1.Bucket
-	(*Drive)(nil),              // 55: holdfast.meta.v1.Drive
-	(*Node)(nil),               // 56: holdfast.meta.v1.Node
-	(*Settings)(nil),           // 57: holdfast.meta.v1.Settings
-	(*ClusterLayout)(nil),      // 58: holdfast.meta.v1.ClusterLayout
-	(*Cluster)(nil),            // 59: holdfast.meta.v1.Cluster
-	(*Result)(nil),             // 60: holdfast.meta.v1.Result
-	(*Current)(nil),            // 61: holdfast.meta.v1.Current
-	(*Usage)(nil),              // 62: holdfast.meta.v1.Usage
-	(*WriterUsage)(nil),        // 63: holdfast.meta.v1.WriterUsage
-	(*Release)(nil),            // 64: holdfast.meta.v1.Release
-	(*SchemeUsage)(nil),        // 65: holdfast.meta.v1.SchemeUsage
-	(*Garbage)(nil),            // 66: holdfast.meta.v1.Garbage
-	(*Query)(nil),              // 67: holdfast.meta.v1.Query
-	(*GetVersion)(nil),         // 68: holdfast.meta.v1.GetVersion
-	(*ListObjects)(nil),        // 69: holdfast.meta.v1.ListObjects
-	(*ListVersions)(nil),       // 70: holdfast.meta.v1.ListVersions
-	(*GetUsage)(nil),           // 71: holdfast.meta.v1.GetUsage
-	(*UploadScan)(nil),         // 72: holdfast.meta.v1.UploadScan
-	(*GetUpload)(nil),          // 73: holdfast.meta.v1.GetUpload
-	(*ListParts)(nil),          // 74: holdfast.meta.v1.ListParts
-	(*ListUploads)(nil),        // 75: holdfast.meta.v1.ListUploads
-	(*GetSchemeUsage)(nil),     // 76: holdfast.meta.v1.GetSchemeUsage
-	(*GetData)(nil),            // 77: holdfast.meta.v1.GetData
-	(*ScanData)(nil),           // 78: holdfast.meta.v1.ScanData
-	(*ScanGarbage)(nil),        // 79: holdfast.meta.v1.ScanGarbage
-	(*ScanRepair)(nil),         // 80: holdfast.meta.v1.ScanRepair
-	(*GetBucket)(nil),          // 81: holdfast.meta.v1.GetBucket
-	(*ListBuckets)(nil),        // 82: holdfast.meta.v1.ListBuckets
-	(*GetCluster)(nil),         // 83: holdfast.meta.v1.GetCluster
-	(*ListDrives)(nil),         // 84: holdfast.meta.v1.ListDrives
-	(*ListNodes)(nil),          // 85: holdfast.meta.v1.ListNodes
-	(*GetSettings)(nil),        // 86: holdfast.meta.v1.GetSettings
-	(*ListDocuments)(nil),      // 87: holdfast.meta.v1.ListDocuments
-	(*GetLayout)(nil),          // 88: holdfast.meta.v1.GetLayout
-	(*Answer)(nil),             // 89: holdfast.meta.v1.Answer
-	(*Entry)(nil),              // 90: holdfast.meta.v1.Entry
-	(*DataRecord)(nil),         // 91: holdfast.meta.v1.DataRecord
-	(*Outgoing)(nil),           // 92: holdfast.meta.v1.Outgoing
-	(*Subscriber)(nil),         // 93: holdfast.meta.v1.Subscriber
-	(*EventSource)(nil),        // 94: holdfast.meta.v1.EventSource
-	(*Replicated)(nil),         // 95: holdfast.meta.v1.Replicated
-	(*Event)(nil),              // 96: holdfast.meta.v1.Event
-	(*Outbox)(nil),             // 97: holdfast.meta.v1.Outbox
-	(*NoteReplicated)(nil),     // 98: holdfast.meta.v1.NoteReplicated
-	(*Noted)(nil),              // 99: holdfast.meta.v1.Noted
-	(*PostEvents)(nil),         // 100: holdfast.meta.v1.PostEvents
-	(*AckEvents)(nil),          // 101: holdfast.meta.v1.AckEvents
-	(*TargetState)(nil),        // 102: holdfast.meta.v1.TargetState
-	(*Acked)(nil),              // 103: holdfast.meta.v1.Acked
-	(*ListOutboxes)(nil),       // 104: holdfast.meta.v1.ListOutboxes
-	(*ReadOutbox)(nil),         // 105: holdfast.meta.v1.ReadOutbox
-	nil,                        // 106: holdfast.meta.v1.Manifest.HeadersEntry
-	nil,                        // 107: holdfast.meta.v1.Manifest.MetadataEntry
-	nil,                        // 108: holdfast.meta.v1.Upload.HeadersEntry
-	nil,                        // 109: holdfast.meta.v1.Upload.MetadataEntry
-	nil,                        // 110: holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	nil,                        // 111: holdfast.meta.v1.Bucket.DocumentsEntry
+	(Delivery)(0),              // 0: holdfast.meta.v1.Delivery
+	(Versioning)(0),            // 1: holdfast.meta.v1.Versioning
+	(Order)(0),                 // 2: holdfast.meta.v1.Order
+	(Locks)(0),                 // 3: holdfast.meta.v1.Locks
+	(Checksum_Algorithm)(0),    // 4: holdfast.meta.v1.Checksum.Algorithm
+	(Checksum_Type)(0),         // 5: holdfast.meta.v1.Checksum.Type
+	(Retention_Mode)(0),        // 6: holdfast.meta.v1.Retention.Mode
+	(Bucket_State)(0),          // 7: holdfast.meta.v1.Bucket.State
+	(Drive_State)(0),           // 8: holdfast.meta.v1.Drive.State
+	(Node_State)(0),            // 9: holdfast.meta.v1.Node.State
+	(*Layout)(nil),             // 10: holdfast.meta.v1.Layout
+	(*Placement)(nil),          // 11: holdfast.meta.v1.Placement
+	(*Checksum)(nil),           // 12: holdfast.meta.v1.Checksum
+	(*Envelope)(nil),           // 13: holdfast.meta.v1.Envelope
+	(*Part)(nil),               // 14: holdfast.meta.v1.Part
+	(*Manifest)(nil),           // 15: holdfast.meta.v1.Manifest
+	(*Origin)(nil),             // 16: holdfast.meta.v1.Origin
+	(*Retention)(nil),          // 17: holdfast.meta.v1.Retention
+	(*Condition)(nil),          // 18: holdfast.meta.v1.Condition
+	(*Upload)(nil),             // 19: holdfast.meta.v1.Upload
+	(*Command)(nil),            // 20: holdfast.meta.v1.Command
+	(*PutVersion)(nil),         // 21: holdfast.meta.v1.PutVersion
+	(*SourceCondition)(nil),    // 22: holdfast.meta.v1.SourceCondition
+	(*DeleteVersion)(nil),      // 23: holdfast.meta.v1.DeleteVersion
+	(*UpdateVersion)(nil),      // 24: holdfast.meta.v1.UpdateVersion
+	(*CreateUpload)(nil),       // 25: holdfast.meta.v1.CreateUpload
+	(*PutPart)(nil),            // 26: holdfast.meta.v1.PutPart
+	(*CompleteUpload)(nil),     // 27: holdfast.meta.v1.CompleteUpload
+	(*CompletePart)(nil),       // 28: holdfast.meta.v1.CompletePart
+	(*AbortUpload)(nil),        // 29: holdfast.meta.v1.AbortUpload
+	(*SwapDrives)(nil),         // 30: holdfast.meta.v1.SwapDrives
+	(*Swap)(nil),               // 31: holdfast.meta.v1.Swap
+	(*ReserveGenerations)(nil), // 32: holdfast.meta.v1.ReserveGenerations
+	(*SwapLayout)(nil),         // 33: holdfast.meta.v1.SwapLayout
+	(*CountData)(nil),          // 34: holdfast.meta.v1.CountData
+	(*AckGarbage)(nil),         // 35: holdfast.meta.v1.AckGarbage
+	(*AckRepair)(nil),          // 36: holdfast.meta.v1.AckRepair
+	(*QueueRepair)(nil),        // 37: holdfast.meta.v1.QueueRepair
+	(*CloseBucket)(nil),        // 38: holdfast.meta.v1.CloseBucket
+	(*OpenBucket)(nil),         // 39: holdfast.meta.v1.OpenBucket
+	(*CreateBucket)(nil),       // 40: holdfast.meta.v1.CreateBucket
+	(*MarkBucket)(nil),         // 41: holdfast.meta.v1.MarkBucket
+	(*DeleteBucket)(nil),       // 42: holdfast.meta.v1.DeleteBucket
+	(*PutDrive)(nil),           // 43: holdfast.meta.v1.PutDrive
+	(*PutNode)(nil),            // 44: holdfast.meta.v1.PutNode
+	(*PutSettings)(nil),        // 45: holdfast.meta.v1.PutSettings
+	(*GrantQuota)(nil),         // 46: holdfast.meta.v1.GrantQuota
+	(*FenceKeys)(nil),          // 47: holdfast.meta.v1.FenceKeys
+	(*InitCluster)(nil),        // 48: holdfast.meta.v1.InitCluster
+	(*SetLevel)(nil),           // 49: holdfast.meta.v1.SetLevel
+	(*SetScheme)(nil),          // 50: holdfast.meta.v1.SetScheme
+	(*UpdateBucket)(nil),       // 51: holdfast.meta.v1.UpdateBucket
+	(*PutDocuments)(nil),       // 52: holdfast.meta.v1.PutDocuments
+	(*DocumentChange)(nil),     // 53: holdfast.meta.v1.DocumentChange
+	(*Document)(nil),           // 54: holdfast.meta.v1.Document
+	(*Bucket)(nil),             // 55: holdfast.meta.v1.Bucket
+	(*Drive)(nil),              // 56: holdfast.meta.v1.Drive
+	(*Node)(nil),               // 57: holdfast.meta.v1.Node
+	(*Settings)(nil),           // 58: holdfast.meta.v1.Settings
+	(*ClusterLayout)(nil),      // 59: holdfast.meta.v1.ClusterLayout
+	(*Cluster)(nil),            // 60: holdfast.meta.v1.Cluster
+	(*Result)(nil),             // 61: holdfast.meta.v1.Result
+	(*Current)(nil),            // 62: holdfast.meta.v1.Current
+	(*Usage)(nil),              // 63: holdfast.meta.v1.Usage
+	(*WriterUsage)(nil),        // 64: holdfast.meta.v1.WriterUsage
+	(*Release)(nil),            // 65: holdfast.meta.v1.Release
+	(*SchemeUsage)(nil),        // 66: holdfast.meta.v1.SchemeUsage
+	(*Garbage)(nil),            // 67: holdfast.meta.v1.Garbage
+	(*Query)(nil),              // 68: holdfast.meta.v1.Query
+	(*GetVersion)(nil),         // 69: holdfast.meta.v1.GetVersion
+	(*ListObjects)(nil),        // 70: holdfast.meta.v1.ListObjects
+	(*ListVersions)(nil),       // 71: holdfast.meta.v1.ListVersions
+	(*GetUsage)(nil),           // 72: holdfast.meta.v1.GetUsage
+	(*UploadScan)(nil),         // 73: holdfast.meta.v1.UploadScan
+	(*GetUpload)(nil),          // 74: holdfast.meta.v1.GetUpload
+	(*ListParts)(nil),          // 75: holdfast.meta.v1.ListParts
+	(*ListUploads)(nil),        // 76: holdfast.meta.v1.ListUploads
+	(*GetSchemeUsage)(nil),     // 77: holdfast.meta.v1.GetSchemeUsage
+	(*GetData)(nil),            // 78: holdfast.meta.v1.GetData
+	(*ScanData)(nil),           // 79: holdfast.meta.v1.ScanData
+	(*ScanGarbage)(nil),        // 80: holdfast.meta.v1.ScanGarbage
+	(*ScanRepair)(nil),         // 81: holdfast.meta.v1.ScanRepair
+	(*GetBucket)(nil),          // 82: holdfast.meta.v1.GetBucket
+	(*ListBuckets)(nil),        // 83: holdfast.meta.v1.ListBuckets
+	(*GetCluster)(nil),         // 84: holdfast.meta.v1.GetCluster
+	(*ListDrives)(nil),         // 85: holdfast.meta.v1.ListDrives
+	(*ListNodes)(nil),          // 86: holdfast.meta.v1.ListNodes
+	(*GetSettings)(nil),        // 87: holdfast.meta.v1.GetSettings
+	(*ListDocuments)(nil),      // 88: holdfast.meta.v1.ListDocuments
+	(*GetLayout)(nil),          // 89: holdfast.meta.v1.GetLayout
+	(*Answer)(nil),             // 90: holdfast.meta.v1.Answer
+	(*Entry)(nil),              // 91: holdfast.meta.v1.Entry
+	(*DataRecord)(nil),         // 92: holdfast.meta.v1.DataRecord
+	(*Outgoing)(nil),           // 93: holdfast.meta.v1.Outgoing
+	(*Subscriber)(nil),         // 94: holdfast.meta.v1.Subscriber
+	(*EventSource)(nil),        // 95: holdfast.meta.v1.EventSource
+	(*Replicated)(nil),         // 96: holdfast.meta.v1.Replicated
+	(*Event)(nil),              // 97: holdfast.meta.v1.Event
+	(*Outbox)(nil),             // 98: holdfast.meta.v1.Outbox
+	(*NoteReplicated)(nil),     // 99: holdfast.meta.v1.NoteReplicated
+	(*Noted)(nil),              // 100: holdfast.meta.v1.Noted
+	(*PostEvents)(nil),         // 101: holdfast.meta.v1.PostEvents
+	(*AckEvents)(nil),          // 102: holdfast.meta.v1.AckEvents
+	(*TargetState)(nil),        // 103: holdfast.meta.v1.TargetState
+	(*Acked)(nil),              // 104: holdfast.meta.v1.Acked
+	(*ListOutboxes)(nil),       // 105: holdfast.meta.v1.ListOutboxes
+	(*ReadOutbox)(nil),         // 106: holdfast.meta.v1.ReadOutbox
+	nil,                        // 107: holdfast.meta.v1.Manifest.HeadersEntry
+	nil,                        // 108: holdfast.meta.v1.Manifest.MetadataEntry
+	nil,                        // 109: holdfast.meta.v1.Manifest.DeliveriesEntry
+	nil,                        // 110: holdfast.meta.v1.Upload.HeadersEntry
+	nil,                        // 111: holdfast.meta.v1.Upload.MetadataEntry
+	nil,                        // 112: holdfast.meta.v1.UpdateVersion.DeliveriesEntry
+	nil,                        // 113: holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	nil,                        // 114: holdfast.meta.v1.Bucket.DocumentsEntry
 }
 var file_meta_proto_depIdxs = []int32{
-	9,   // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
-	3,   // 1: holdfast.meta.v1.Checksum.algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 2: holdfast.meta.v1.Checksum.type:type_name -> holdfast.meta.v1.Checksum.Type
-	11,  // 3: holdfast.meta.v1.Part.checksum:type_name -> holdfast.meta.v1.Checksum
-	10,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
-	13,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
-	12,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
-	106, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
-	107, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
-	11,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
-	16,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
-	15,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
-	5,   // 12: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
-	12,  // 13: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
-	108, // 14: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
-	109, // 15: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
-	3,   // 16: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 17: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	16,  // 18: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
-	20,  // 19: holdfast.meta.v1.Command.put_version:type_name -> holdfast.meta.v1.PutVersion
-	22,  // 20: holdfast.meta.v1.Command.delete_version:type_name -> holdfast.meta.v1.DeleteVersion
-	24,  // 21: holdfast.meta.v1.Command.create_upload:type_name -> holdfast.meta.v1.CreateUpload
-	25,  // 22: holdfast.meta.v1.Command.put_part:type_name -> holdfast.meta.v1.PutPart
-	26,  // 23: holdfast.meta.v1.Command.complete_upload:type_name -> holdfast.meta.v1.CompleteUpload
-	28,  // 24: holdfast.meta.v1.Command.abort_upload:type_name -> holdfast.meta.v1.AbortUpload
-	29,  // 25: holdfast.meta.v1.Command.swap_drives:type_name -> holdfast.meta.v1.SwapDrives
-	34,  // 26: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
-	35,  // 27: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
-	37,  // 28: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
-	38,  // 29: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
-	36,  // 30: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
-	23,  // 31: holdfast.meta.v1.Command.update_version:type_name -> holdfast.meta.v1.UpdateVersion
-	45,  // 32: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
-	31,  // 33: holdfast.meta.v1.Command.reserve_generations:type_name -> holdfast.meta.v1.ReserveGenerations
-	32,  // 34: holdfast.meta.v1.Command.swap_layout:type_name -> holdfast.meta.v1.SwapLayout
-	33,  // 35: holdfast.meta.v1.Command.count_data:type_name -> holdfast.meta.v1.CountData
-	46,  // 36: holdfast.meta.v1.Command.fence_keys:type_name -> holdfast.meta.v1.FenceKeys
-	39,  // 37: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
-	40,  // 38: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
-	41,  // 39: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
-	42,  // 40: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
-	47,  // 41: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
-	43,  // 42: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
-	44,  // 43: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
-	50,  // 44: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
-	51,  // 45: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
-	48,  // 46: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
-	49,  // 47: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
-	100, // 48: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
-	98,  // 49: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
-	101, // 50: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
-	92,  // 51: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
-	14,  // 52: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
-	17,  // 53: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 54: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	21,  // 55: holdfast.meta.v1.PutVersion.if_source:type_name -> holdfast.meta.v1.SourceCondition
-	1,   // 56: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
-	17,  // 57: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 58: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 59: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
-	16,  // 60: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
-	2,   // 61: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
-	12,  // 62: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
-	18,  // 63: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 64: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
-	27,  // 65: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
-	11,  // 66: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
-	17,  // 67: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
-	0,   // 68: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
-	1,   // 69: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
-	11,  // 70: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
-	30,  // 71: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
-	10,  // 72: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
-	54,  // 73: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
-	6,   // 74: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	55,  // 75: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
-	7,   // 76: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
-	56,  // 77: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
-	8,   // 78: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
-	57,  // 79: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
-	59,  // 80: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	110, // 81: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	0,   // 82: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	52,  // 83: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
-	6,   // 84: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	0,   // 85: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	111, // 86: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
-	7,   // 87: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
-	8,   // 88: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
-	59,  // 89: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
-	56,  // 90: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
-	55,  // 91: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
-	57,  // 92: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
-	14,  // 93: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
-	54,  // 94: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
-	62,  // 95: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
-	3,   // 96: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	4,   // 97: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	62,  // 98: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
-	10,  // 99: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
-	68,  // 100: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
-	69,  // 101: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	73,  // 102: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	74,  // 103: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	75,  // 104: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	77,  // 105: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	78,  // 106: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	79,  // 107: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	80,  // 108: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
-	70,  // 109: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
-	71,  // 110: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	76,  // 111: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
-	81,  // 112: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	82,  // 113: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	83,  // 114: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	84,  // 115: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	85,  // 116: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	86,  // 117: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	88,  // 118: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	87,  // 119: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	104, // 120: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	105, // 121: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	72,  // 122: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
-	14,  // 123: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	90,  // 124: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	18,  // 125: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	13,  // 126: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	91,  // 127: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	54,  // 128: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	59,  // 129: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	55,  // 130: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	56,  // 131: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	57,  // 132: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	58,  // 133: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	53,  // 134: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	62,  // 135: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	63,  // 136: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	65,  // 137: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
-	97,  // 138: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	96,  // 139: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	102, // 140: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	61,  // 141: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	18,  // 142: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 143: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	10,  // 144: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	93,  // 145: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	94,  // 146: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	95,  // 147: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	94,  // 148: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	99,  // 149: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	23,  // 150: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	96,  // 151: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	103, // 152: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	102, // 153: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	154, // [154:154] is the sub-list for method output_type
-	154, // [154:154] is the sub-list for method input_type
-	154, // [154:154] is the sub-list for extension type_name
-	154, // [154:154] is the sub-list for extension extendee
-	0,   // [0:154] is the sub-list for field type_name
+	10,  // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
+	4,   // 1: holdfast.meta.v1.Checksum.algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	5,   // 2: holdfast.meta.v1.Checksum.type:type_name -> holdfast.meta.v1.Checksum.Type
+	12,  // 3: holdfast.meta.v1.Part.checksum:type_name -> holdfast.meta.v1.Checksum
+	11,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
+	14,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
+	13,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
+	107, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
+	108, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
+	12,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
+	17,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
+	16,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
+	109, // 12: holdfast.meta.v1.Manifest.deliveries:type_name -> holdfast.meta.v1.Manifest.DeliveriesEntry
+	6,   // 13: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
+	13,  // 14: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
+	110, // 15: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
+	111, // 16: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
+	4,   // 17: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	5,   // 18: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	17,  // 19: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
+	21,  // 20: holdfast.meta.v1.Command.put_version:type_name -> holdfast.meta.v1.PutVersion
+	23,  // 21: holdfast.meta.v1.Command.delete_version:type_name -> holdfast.meta.v1.DeleteVersion
+	25,  // 22: holdfast.meta.v1.Command.create_upload:type_name -> holdfast.meta.v1.CreateUpload
+	26,  // 23: holdfast.meta.v1.Command.put_part:type_name -> holdfast.meta.v1.PutPart
+	27,  // 24: holdfast.meta.v1.Command.complete_upload:type_name -> holdfast.meta.v1.CompleteUpload
+	29,  // 25: holdfast.meta.v1.Command.abort_upload:type_name -> holdfast.meta.v1.AbortUpload
+	30,  // 26: holdfast.meta.v1.Command.swap_drives:type_name -> holdfast.meta.v1.SwapDrives
+	35,  // 27: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
+	36,  // 28: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
+	38,  // 29: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
+	39,  // 30: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
+	37,  // 31: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
+	24,  // 32: holdfast.meta.v1.Command.update_version:type_name -> holdfast.meta.v1.UpdateVersion
+	46,  // 33: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
+	32,  // 34: holdfast.meta.v1.Command.reserve_generations:type_name -> holdfast.meta.v1.ReserveGenerations
+	33,  // 35: holdfast.meta.v1.Command.swap_layout:type_name -> holdfast.meta.v1.SwapLayout
+	34,  // 36: holdfast.meta.v1.Command.count_data:type_name -> holdfast.meta.v1.CountData
+	47,  // 37: holdfast.meta.v1.Command.fence_keys:type_name -> holdfast.meta.v1.FenceKeys
+	40,  // 38: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
+	41,  // 39: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
+	42,  // 40: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
+	43,  // 41: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
+	48,  // 42: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
+	44,  // 43: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
+	45,  // 44: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
+	51,  // 45: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
+	52,  // 46: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
+	49,  // 47: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
+	50,  // 48: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
+	101, // 49: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
+	99,  // 50: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
+	102, // 51: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
+	93,  // 52: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
+	15,  // 53: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
+	18,  // 54: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
+	1,   // 55: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	22,  // 56: holdfast.meta.v1.PutVersion.if_source:type_name -> holdfast.meta.v1.SourceCondition
+	2,   // 57: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
+	18,  // 58: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
+	1,   // 59: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	2,   // 60: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
+	17,  // 61: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
+	3,   // 62: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
+	13,  // 63: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
+	112, // 64: holdfast.meta.v1.UpdateVersion.deliveries:type_name -> holdfast.meta.v1.UpdateVersion.DeliveriesEntry
+	19,  // 65: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 66: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
+	28,  // 67: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
+	12,  // 68: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
+	18,  // 69: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
+	1,   // 70: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
+	2,   // 71: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
+	12,  // 72: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
+	31,  // 73: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
+	11,  // 74: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
+	55,  // 75: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
+	7,   // 76: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	56,  // 77: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
+	8,   // 78: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
+	57,  // 79: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
+	9,   // 80: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
+	58,  // 81: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
+	60,  // 82: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
+	113, // 83: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	1,   // 84: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	53,  // 85: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
+	7,   // 86: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	1,   // 87: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	114, // 88: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	8,   // 89: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
+	9,   // 90: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
+	60,  // 91: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
+	57,  // 92: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
+	56,  // 93: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
+	58,  // 94: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
+	15,  // 95: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
+	55,  // 96: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
+	63,  // 97: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
+	4,   // 98: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	5,   // 99: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	63,  // 100: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
+	11,  // 101: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
+	69,  // 102: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
+	70,  // 103: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
+	74,  // 104: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	75,  // 105: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	76,  // 106: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	78,  // 107: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	79,  // 108: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	80,  // 109: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	81,  // 110: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	71,  // 111: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
+	72,  // 112: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
+	77,  // 113: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
+	82,  // 114: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	83,  // 115: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	84,  // 116: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	85,  // 117: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	86,  // 118: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	87,  // 119: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	89,  // 120: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	88,  // 121: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	105, // 122: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	106, // 123: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	73,  // 124: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	15,  // 125: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	91,  // 126: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	19,  // 127: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 128: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	92,  // 129: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	55,  // 130: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	60,  // 131: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	56,  // 132: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	57,  // 133: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	58,  // 134: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	59,  // 135: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	54,  // 136: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	63,  // 137: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	64,  // 138: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	66,  // 139: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
+	98,  // 140: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	97,  // 141: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	103, // 142: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	62,  // 143: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	19,  // 144: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	15,  // 145: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	11,  // 146: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	94,  // 147: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	95,  // 148: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	96,  // 149: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	95,  // 150: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	100, // 151: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	24,  // 152: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	97,  // 153: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	104, // 154: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	103, // 155: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	0,   // 156: holdfast.meta.v1.Manifest.DeliveriesEntry.value:type_name -> holdfast.meta.v1.Delivery
+	0,   // 157: holdfast.meta.v1.UpdateVersion.DeliveriesEntry.value:type_name -> holdfast.meta.v1.Delivery
+	158, // [158:158] is the sub-list for method output_type
+	158, // [158:158] is the sub-list for method input_type
+	158, // [158:158] is the sub-list for extension type_name
+	158, // [158:158] is the sub-list for extension extendee
+	0,   // [0:158] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -10196,8 +10291,8 @@ func file_meta_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
-			NumEnums:      9,
-			NumMessages:   103,
+			NumEnums:      10,
+			NumMessages:   105,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

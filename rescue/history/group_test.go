@@ -126,7 +126,7 @@ func (c *commandGenerator) manifest() *metapb.Manifest {
 
 // envelope returns an envelope with one of three salts, so that rotations often match.
 func (c *commandGenerator) envelope() *metapb.Envelope {
-	return &metapb.Envelope{Salt: []byte{byte(c.IntN(3))}, WrappedKey: c.randomID(), Method: uint32(c.IntN(5) / 4)}
+	return &metapb.Envelope{Salt: []byte{byte(c.IntN(3))}, WrappedKey: c.randomID(), Method: uint32(c.IntN(5) / 4), KeyName: fmt.Sprint("key", c.IntN(2))}
 }
 
 func (c *commandGenerator) order() metapb.Order { return metapb.Order(c.IntN(3)) }
@@ -163,7 +163,7 @@ func (c *commandGenerator) nextCommand(mode metapb.Versioning) *metapb.Command {
 		cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: d}
 	case 6, 7:
 		cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: c.update()}
-		cmd.Needs = uint32(release.ReplicaTies) * uint32(c.IntN(2))
+		cmd.Needs = uint32([]release.Level{0, release.ReplicaTies, release.Deliveries}[c.IntN(3)])
 	case 8:
 		c.startUpload(cmd, mode)
 	case 9, 10:
@@ -293,7 +293,7 @@ func describeVersions(t *testing.T, g *Group) (list []string) {
 	err := g.ForEachKey(func(bucket id.Bucket, key string, versions []*metapb.Manifest) error {
 		for n, m := range versions {
 			m := proto.CloneOf(m)
-			m.Sequence, m.Replication, m.Stores, m.ReplicationError = 0, "", nil, ""
+			m.Sequence, m.Replication, m.Stores, m.ReplicationError, m.Deliveries = 0, "", nil, "", nil
 			for _, p := range m.Parts {
 				p.Placement = nil
 			}

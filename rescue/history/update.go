@@ -24,7 +24,7 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 	}
 	old := c.versions[i]
 	exactTies := u.Replica && c.Needs >= uint32(release.ReplicaTies)
-	if u.Replica && !isNewerUpdate(u, old, exactTies) || u.Envelope != nil && (u.IfCurrent && i > 0 || !canReplaceEnvelope(old, u, c.NowMs)) {
+	if u.Replica && !isNewerUpdate(u, old, exactTies) || u.Envelope != nil && (u.IfCurrent && i > 0 || !canReplaceEnvelope(old, u, c.Command)) {
 		return
 	}
 	u = mergeReplicaLocks(old, u, c.NowMs)
@@ -45,21 +45,27 @@ func (c *command) updateVersion(u *metapb.UpdateVersion) {
 }
 
 // canReplaceEnvelope reports whether the key rotation in u can be applied to m.
-func canReplaceEnvelope(m *metapb.Manifest, u *metapb.UpdateVersion, nowMs int64) bool {
+func canReplaceEnvelope(m *metapb.Manifest, u *metapb.UpdateVersion, cmd *metapb.Command) bool {
 	old := m.Envelope
 	alone := &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion, Envelope: u.Envelope, IfSalt: u.IfSalt, IfCurrent: u.IfCurrent, Replication: u.Replication}
 	switch {
 	case old == nil, len(u.Envelope.Salt) == 0, !proto.Equal(u, alone), (old.Method == 0) != (u.Envelope.Method == 0):
 		return false
-	case m.LegalHold, isRetentionActive(m.Retention, nowMs):
+	case cmd.Needs >= uint32(release.Deliveries) && bytes.Equal(u.Envelope.Salt, u.IfSalt): // only the key name changes
+		return bytes.Equal(old.Salt, u.IfSalt)
+	case m.LegalHold, isRetentionActive(m.Retention, cmd.NowMs):
 		return false
 	}
 	return bytes.Equal(old.Salt, u.IfSalt) && !bytes.Equal(old.Salt, u.Envelope.Salt)
 }
 
 func applyUpdate(m *metapb.Manifest, u *metapb.UpdateVersion) {
-	if u.Envelope != nil {
-		m.Envelope = u.Envelope
+	switch env := u.Envelope; {
+	case env == nil:
+	case bytes.Equal(env.Salt, m.Envelope.Salt):
+		m.Envelope.KeyName, m.Envelope.KeyNameClaimed = env.KeyName, env.KeyNameClaimed
+	default:
+		m.Envelope = env
 	}
 	if u.Tags != nil {
 		m.Tags = *u.Tags
