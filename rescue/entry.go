@@ -53,9 +53,10 @@ type Entry struct {
 	LockUntil    time.Time         `json:"lock_until,omitzero"`
 	LegalHold    bool              `json:"legal_hold,omitempty"`
 	StorageClass string            `json:"storage_class,omitempty"`
-	Encryption   string            `json:"encryption,omitempty"` // SSE-C, SSE-S3 or SSE-KMS
-	KeyID        string            `json:"key_id,omitempty"`     // SSE-KMS only
-	Checksum     string            `json:"checksum,omitempty"`   // algorithm, type and value
+	Encryption   string            `json:"encryption,omitempty"`   // SSE-C, SSE-S3 or SSE-KMS
+	KeyID        string            `json:"key_id,omitempty"`       // SSE-KMS only
+	RewrappedMs  int64             `json:"rewrapped_ms,omitempty"` // SSE-C only: time of the last key rotation
+	Checksum     string            `json:"checksum,omitempty"`     // algorithm, type and value
 	// Record is the encoded metapb.Manifest if the version is in the Sealed state. Decrypting the
 	// file later requires both the manifest and the encryption key.
 	Record   []byte `json:"record,omitempty"`
@@ -101,11 +102,13 @@ func (v *version) toEntry() Entry {
 		e.LockMode, e.LockUntil = r.Mode.String(), time.UnixMilli(r.UntilMs).UTC()
 	}
 	if env := m.Envelope; env != nil {
-		switch e.Encryption = "SSE-C"; seal.Method(env.Method) {
+		switch seal.Method(env.Method) {
 		case seal.SSES3:
 			e.Encryption = "SSE-S3"
 		case seal.SSEKMS:
 			e.Encryption, e.KeyID = "SSE-KMS", env.KmsKeyId
+		default:
+			e.Encryption, e.RewrappedMs = "SSE-C", env.RewrappedMs
 		}
 	}
 	if sum := v.checksum(); len(sum) > 0 {

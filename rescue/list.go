@@ -49,6 +49,8 @@ type versionList struct {
 	sealed          map[xxh3.Uint128]bool
 	decrypted       map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
 	deleted         map[xxh3.Uint128]*Entry // previously saved versions that turned out to be deleted
+	rewrappedMs     map[xxh3.Uint128]int64  // Entry.RewrappedMs in the list file, unless it is 0
+	rotated         map[xxh3.Uint128]*Entry // the new RewrappedMs and Record of versions whose envelope this run updated
 	stale           bool                    // entries from earlier runs must be rewritten
 	pending         [][]byte
 	flushed         time.Time
@@ -82,6 +84,7 @@ func openList(dir string, ident listIdentity, target Target, existsInTarget func
 	l := &versionList{
 		dir: dir, target: target, existsInTarget: existsInTarget, lock: lock, recovered: map[xxh3.Uint128]int{}, newer: map[xxh3.Uint128]int{}, reasons: map[xxh3.Uint128]string{}, nullModTimes: map[xxh3.Uint128]int64{},
 		newNullModTimes: map[xxh3.Uint128]int64{}, sealed: map[xxh3.Uint128]bool{}, decrypted: map[xxh3.Uint128]bool{}, deleted: map[xxh3.Uint128]*Entry{}, flushed: time.Now(),
+		rewrappedMs: map[xxh3.Uint128]int64{}, rotated: map[xxh3.Uint128]*Entry{},
 	}
 	err = l.rewrite(func(e *Entry) bool {
 		if e.State != Recovered && e.State != Sealed || !existsInTarget(e) {
@@ -146,11 +149,11 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 		if json.Unmarshal(line, e) != nil { // a power failure may have truncated the last line
 			continue
 		}
-		file, newer, newest, state := e.File, e.Newer, e.Newest, e.State
+		file, newer, newest, state, rewrappedMs := e.File, e.Newer, e.Newest, e.State, e.RewrappedMs
 		if !keep(e) {
 			continue
 		}
-		if e.File != file || e.Newer != newer || e.Newest != newest || e.State != state {
+		if e.File != file || e.Newer != newer || e.Newest != newest || e.State != state || e.RewrappedMs != rewrappedMs {
 			if line, err = json.Marshal(e); err != nil {
 				return err
 			}
@@ -163,6 +166,9 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 
 // indexEntry adds an entry from an earlier run to the in-memory indexes.
 func (l *versionList) indexEntry(e *Entry) {
+	if e.loadRewrappedMs(); e.RewrappedMs > 0 {
+		l.rewrappedMs[versionHash(e)] = e.RewrappedMs
+	}
 	if e.State == Sealed {
 		l.sealed[versionHash(e)] = true
 		return
@@ -212,6 +218,24 @@ func (l *versionList) isInTarget(e *Entry) bool {
 	_, recovered := l.recovered[versionHash(e)]
 	replaced := e.Version == nullVersion && max(l.nullModTimes[keyHash(e)], l.newNullModTimes[keyHash(e)]) > e.Modified.UnixMilli()
 	return (recovered || l.sealed[versionHash(e)]) && !replaced
+}
+
+// wasRotated reports whether the SSE-C key of e is newer than the key that the version had when an
+// earlier run saved it.
+func (l *versionList) wasRotated(e *Entry) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	name := versionHash(e)
+	_, recovered := l.recovered[name]
+	return (recovered || l.sealed[name]) && e.RewrappedMs > l.rewrappedMs[name]
+}
+
+// markRotated records that a previously saved version now has the envelope of e. The version's
+// entry is updated when the list is closed.
+func (l *versionList) markRotated(e *Entry) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.rotated[versionHash(e)], l.stale = &Entry{State: e.State, RewrappedMs: e.RewrappedMs, Record: e.Record}, true
 }
 
 // markWithdrawn records that a previously saved version was withdrawn. When the list is closed, the
@@ -275,6 +299,9 @@ func (l *versionList) close() error {
 		err = l.rewrite(func(e *Entry) bool {
 			if newer, ok := l.newer[versionHash(e)]; ok {
 				e.Newer, e.Newest = newer, e.Newest || newer == 0
+			}
+			if r := l.rotated[versionHash(e)]; r != nil && e.State == r.State {
+				e.RewrappedMs, e.Record = r.RewrappedMs, r.Record
 			}
 			gone := l.deleted[versionHash(e)]
 			e.Newest = e.Newest && gone == nil

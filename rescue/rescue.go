@@ -285,8 +285,9 @@ func (r *run) rescueKey(ctx context.Context, j job) error {
 			continue
 		}
 		if r.list != nil && r.list.wasRecovered(&e) {
-			e.State, e.Reason = Recovered, r.list.partialReason(&e)
-			r.countEntry(&e, true)
+			if err := r.revisitRecovered(ctx, &e, func() (*version, error) { return v, r.keys.unwrapKey(ctx, v) }); err != nil {
+				return err
+			}
 			continue
 		}
 		stillSealed, err := r.rescueVersion(ctx, v, &e, newest >= 0 && i > newest)
@@ -313,12 +314,16 @@ func (r *run) rescueVersion(ctx context.Context, v *version, e *Entry, outOfOrde
 	*e = v.toEntry() // the checksum can now be decrypted
 	if e.State = Recovered; keyErr != nil {
 		e.State, e.Reason = Sealed, keyErr.Error()
-		if r.list != nil && r.list.wasSavedSealed(e) {
-			r.countEntry(e, true)
-			return true, nil
-		}
 		if e.Record, err = proto.Marshal(v.manifest); err != nil {
 			return false, err
+		}
+		if r.list != nil && r.list.wasSavedSealed(e) {
+			if r.list.wasRotated(e) && v.describeSealed(keyErr) != nil { // the ciphertext in the file is unchanged
+				r.list.markRotated(e)
+			}
+			e.Record = nil
+			r.countEntry(e, true)
+			return true, nil
 		}
 		e.BucketID = v.bucketID.String()
 	}

@@ -94,7 +94,11 @@ func (s *savedDir) load(path string) (entries []Entry, err error) {
 			return nil, fmt.Errorf("%s: %w", path, err)
 		}
 		switch e.State {
-		case Recovered, Sealed:
+		case Recovered:
+			e.RewrappedMs = 0 // the file is not encrypted
+			entries = append(entries, e)
+		case Sealed:
+			e.loadRewrappedMs()
 			entries = append(entries, e)
 		case Deleted:
 			s.deleted = append(s.deleted, e)
@@ -125,8 +129,9 @@ func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
 			return errInterrupted
 		}
 		if r.list.wasRecovered(e) {
-			e.State, e.Reason = Recovered, r.list.partialReason(e)
-			r.countEntry(e, true)
+			if err := r.revisitRecovered(ctx, e, func() (*version, error) { return s.unwrapKey(ctx, e) }); err != nil {
+				return err
+			}
 			continue
 		}
 		late := slices.ContainsFunc(entries[i+1:min(len(entries), i+1+e.Newer)], func(o Entry) bool { return o.Key == e.Key && o.Bucket == e.Bucket && r.list.wasRecovered(&o) })

@@ -5,8 +5,10 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/api/s3/authz"
 	"holdfast/bucket/encryption"
 	"holdfast/bucket/notification"
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/object"
 	"holdfast/object/ciphertext"
@@ -102,7 +104,7 @@ func (c *call) putCiphertext(attributes object.Attributes) error {
 	if err != nil {
 		return err
 	}
-	sealed := &object.SealedData{Descriptor: descriptor}
+	sealed := &object.SealedData{Descriptor: descriptor, RotationDenied: c.authorizeKeyAction(policy.UpdateObjectEncryption, authz.ScopeKey, c.key)}
 	c.applySSECBlock(sealed, conf)
 	if sealed.Body, err = c.openTransferBody(); err != nil {
 		return err
