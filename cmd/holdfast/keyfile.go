@@ -10,6 +10,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 
 	"holdfast/internal/keyfile"
 	"holdfast/internal/plaintext"
@@ -56,14 +57,25 @@ func readKeyFile(path string) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, keyfile.MaxSize))
 }
 
-// parseKeyFile parses the content of a key file. Content of exactly 32 bytes is used as the raw
-// key, as in "aws s3 cp". This is unambiguous because every encoded key is longer.
+// Reasons for rejecting a key file.
+var (
+	errKeyDigest     = errors.New("the key does not match its MD5 digest")
+	errKeyWhiteSpace = errors.New("it is ambiguous: its line endings (CR or CRLF) or surrounding spaces may belong to the key or may have been added when it was saved; " +
+		"restore the exact 32 bytes, or save the key in base64")
+	errKeyGroups = errors.New("it is ambiguous: its groups of hexadecimal digits may be byte-swapped or belong to different keys; save the 64 digits on one line")
+)
+
+// parseKeyFile parses the content of a key file. It rejects content that could stand for two keys,
+// because data that is encrypted with a misread key is lost. The console has the same rules in
+// api/customerkey.js, and both are tested against testdata/keyfiles.json.
+//
+// Content of exactly 32 bytes is the raw key, as in "aws s3 cp". Every encoded key is longer.
 func parseKeyFile(content []byte) (*seal.CustomerKey, error) {
-	if len(content) == customerKeySize {
-		return customerKeyFromBytes(content)
-	}
-	if rest := string(content[min(len(content), customerKeySize):]); rest == "\n" || rest == "\r\n" {
-		return customerKeyFromBytes(content[:customerKeySize]) // saved by an editor or by echo
+	if len(content) >= customerKeySize && slices.Contains([]string{"", "\n", "\r\n"}, string(content[customerKeySize:])) {
+		if isAlteredRawKey(content) {
+			return nil, errKeyWhiteSpace
+		}
+		return customerKeyFromBytes(content[:customerKeySize])
 	}
 	text, err := plaintext.ToUTF8(content)
 	if err != nil {
@@ -72,15 +84,18 @@ func parseKeyFile(content []byte) (*seal.CustomerKey, error) {
 	defer clear(text)
 	words, wantMD5 := bytes.Fields(text), ""
 	switch {
+	case len(words) == 1 && len(words[0]) == customerKeySize && isASCIIText(words[0]):
+		return customerKeyFromBytes(words[0])
 	case len(words) == 4 && string(words[0]) == "key" && string(words[2]) == "MD5":
 		words, wantMD5 = words[1:2], string(words[3])
 	case len(words) == 2 && string(words[0]) == "key":
 		words = words[1:]
 	}
-	encoded := bytes.Join(words, nil) // xxd and od insert spaces and line breaks
-	defer clear(encoded)
-	raw := decodeKeyText(bytes.Trim(encoded, `"'`))
+	raw, err := decodeKeyWords(words)
 	defer clear(raw)
+	if err != nil {
+		return nil, err
+	}
 	if len(raw) != customerKeySize {
 		return nil, fmt.Errorf(`it has %s, but must contain 32 bytes (raw, base64 or hexadecimal) or the output of "holdfast key new"`, pluralize(len(content), "byte"))
 	}
@@ -92,22 +107,50 @@ func parseKeyFile(content []byte) (*seal.CustomerKey, error) {
 	return key, err
 }
 
-var errKeyDigest = errors.New("the key does not match its MD5 digest")
+// isAlteredRawKey reports whether content, which is 32 bytes and an optional line ending, could also
+// be a different key whose line feeds were converted or that was padded with white space. Keys that
+// were created with echo consist of 31 characters and a line feed.
+func isAlteredRawKey(content []byte) bool {
+	key := content[:customerKeySize]
+	first, last := key[0], key[customerKeySize-1]
+	if len(content) == customerKeySize {
+		return isASCIIText(key) && last == '\r'
+	}
+	return bytes.Contains(content[:customerKeySize+1], []byte("\r\n")) || isASCIIText(key) && (first <= ' ' || last <= ' ' && last != '\n')
+}
 
-// decodeKeyText decodes a key in hexadecimal or in any variant of base64. It returns nil if text is
-// neither.
-func decodeKeyText(text []byte) []byte {
+func isASCIIText(b []byte) bool {
+	return !slices.ContainsFunc(b, func(c byte) bool { return c > '~' || c < ' ' && c != '\t' && c != '\r' && c != '\n' })
+}
+
+// xxdLineLen is the number of hexadecimal digits per line in the output of "xxd -p".
+const xxdLineLen = 60
+
+// decodeKeyWords decodes a key in hexadecimal or in any variant of base64, which may be split into
+// several words. It returns nil if the words are neither.
+func decodeKeyWords(words [][]byte) ([]byte, error) {
+	joined := bytes.Join(words, nil)
+	defer clear(joined)
+	text := bytes.Trim(joined, `"'`)
 	if digits := bytes.TrimPrefix(text, []byte("0x")); len(digits) == hex.EncodedLen(customerKeySize) {
-		if raw, err := hex.AppendDecode(nil, digits); err == nil {
-			return raw
+		raw, err := hex.AppendDecode(nil, digits)
+		switch {
+		case err != nil:
+		case len(words) == 1 || len(words) == customerKeySize || len(words[0]) == xxdLineLen:
+			return raw, nil
+		default:
+			return raw, errKeyGroups
 		}
 	}
-	for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
-		if raw, err := encoding.AppendDecode(nil, bytes.TrimSuffix(text, []byte("="))); err == nil {
-			return raw
+	// Without padding, several words could be 32 plain characters and a title.
+	if text, padded := bytes.CutSuffix(text, []byte("=")); padded || len(words) == 1 {
+		for _, encoding := range []*base64.Encoding{base64.RawStdEncoding, base64.RawURLEncoding} {
+			if raw, err := encoding.AppendDecode(nil, text); err == nil {
+				return raw, nil
+			}
 		}
 	}
-	return nil
+	return nil, nil
 }
 
 func customerKeyFromBytes(raw []byte) (*seal.CustomerKey, error) {

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/hex"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -61,7 +63,11 @@ func TestEveryFormOfKeyFileYieldsSameKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		for form, content := range keyFileForms(raw, want.MD5()) {
-			if got, err := parseKeyFile([]byte(content)); err != nil || !got.Equal(want) {
+			got, err := parseKeyFile([]byte(content))
+			if errors.Is(err, errKeyWhiteSpace) && strings.HasPrefix(form, "raw") && bytes.ContainsAny(raw, " \t\r\n") {
+				continue
+			}
+			if err != nil || !got.Equal(want) {
 				t.Fatalf("%s: another key, or %v", form, err)
 			}
 		}
@@ -85,6 +91,44 @@ func FuzzParseKeyFile(f *testing.F) {
 		key, err := parseKeyFile(bytes.Clone(content))
 		if (err == nil) != (key.MD5() != "") || err == nil && len(content) < customerKeySize {
 			t.Errorf("%q: %v", content, err)
+		}
+	})
+}
+
+// The console's parser is tested against the same table. Each character of a row's content stands
+// for one byte.
+func TestParseKeyFileMatchesTable(t *testing.T) {
+	var rows []struct{ Name, Content, Key, Error string }
+	text, err := os.ReadFile("testdata/keyfiles.json")
+	if err != nil || json.Unmarshal(text, &rows) != nil || len(rows) == 0 {
+		t.Fatalf("cannot read the table: %v", err)
+	}
+	for _, row := range rows {
+		var content []byte
+		for _, c := range row.Content {
+			content = append(content, byte(c))
+		}
+		got, err := parseKeyFile(content)
+		if row.Error != "" {
+			if err == nil || !strings.Contains(err.Error(), row.Error) {
+				t.Errorf("%s: error %v, want %q", row.Name, err, row.Error)
+			}
+			continue
+		}
+		raw, _ := hex.DecodeString(row.Key)
+		if want, _ := customerKeyFromBytes(raw); err != nil || !got.Equal(want) {
+			t.Errorf("%s: another key, or %v", row.Name, err)
+		}
+	}
+}
+
+func TestConvertedLineEndingsNeverYieldAnotherKey(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		raw := rapid.SliceOfN(rapid.SampledFrom([]byte("abcdefghijklmn\xfb\n")), customerKeySize, customerKeySize).Draw(t, "key")
+		saved := string(raw) + rapid.SampledFrom([]string{"", "\n"}).Draw(t, "line ending")
+		want, _ := customerKeyFromBytes(raw)
+		if got, err := parseKeyFile([]byte(strings.ReplaceAll(saved, "\n", "\r\n"))); err == nil && !got.Equal(want) {
+			t.Fatal("the file was read as another key")
 		}
 	})
 }

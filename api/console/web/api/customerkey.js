@@ -16,6 +16,9 @@ import { md5 } from './md5.js';
 export const keyring = store(/** @type {CustomerKey[]} */ ([]));
 
 const keyBytes = 32;
+const maxFileBytes = 64 << 10;
+/** The number of hex digits per line in the output of "xxd -p". */
+const xxdLineLength = 60;
 
 /** @param {Uint8Array} bytes */
 const base64 = (bytes) => btoa(String.fromCharCode(...bytes));
@@ -35,28 +38,74 @@ function add(name, bytes) {
 export const generateKey = (name) => add(name, crypto.getRandomValues(new Uint8Array(keyBytes)));
 
 /**
- * Reads a key from a file: 32 bytes, their base64 or hex, or the output of "holdfast key new".
+ * Reads a key from a file: 32 bytes, their base64 or hex, or the output of "holdfast key new". The
+ * rules match parseKeyFile in cmd/holdfast/keyfile.go, and both are tested against one table.
  * @param {File} file
  */
 export async function loadKey(file) {
-  if (file.size > 4096) {
+  if (file.size > maxFileBytes) {
     throw new Error(t`${file.name} is too large to be a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.`);
   }
-  const raw = new Uint8Array(await file.arrayBuffer());
-  return add(file.name.replace(/\.key$/, ''), raw.length === keyBytes ? raw : fromText(new TextDecoder().decode(raw), file.name));
+  const content = new Uint8Array(await file.arrayBuffer());
+  const key = parseRaw(content, file.name) ?? parseText(content, file.name);
+  if (!key) {
+    throw new Error(t`${file.name} does not contain a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.`);
+  }
+  return add(file.name.replace(/\.key$/, ''), key);
 }
 
-/** @param {string} text @param {string} name @returns {Uint8Array<ArrayBuffer>} */
-function fromText(text, name) {
-  for (const word of text.replaceAll('\0', '').split(/\s+/)) {
-    if (/^[0-9a-f]{64}$/i.test(word)) {
-      return new Uint8Array(word.match(/../g)?.map((h) => parseInt(h, 16)) ?? []);
-    }
-    if (/^[A-Za-z0-9+/]{43}=?$/.test(word)) {
-      return Uint8Array.from(atob(word), (c) => c.charCodeAt(0));
-    }
+/** Returns the bytes of a string that has one character per byte. @param {string} text */
+const toBytes = (text) => Uint8Array.from(text, (c) => c.charCodeAt(0));
+
+/**
+ * Returns the key if the content is 32 bytes and an optional line ending. Throws if the content
+ * could also be a different key whose line feeds were converted or that was padded with white space.
+ * @param {Uint8Array} content @param {string} name
+ */
+function parseRaw(content, name) {
+  const match = /^([^]{32})(\r?\n)?$/.exec(String.fromCharCode(...content.subarray(0, 2 * keyBytes)));
+  if (!match) {
+    return undefined;
   }
-  throw new Error(t`${name} does not contain a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.`);
+  const [all, key = '', lineEnding] = match;
+  const isText = /^[ -~\t\r\n]*$/.test(key);
+  if (lineEnding ? all.slice(0, keyBytes + 1).includes('\r\n') || (isText && /^\s|[ \t\r]$/.test(key)) : isText && key.endsWith('\r')) {
+    throw new Error(t`${name} is ambiguous: its line endings (CR or CRLF) or surrounding spaces may belong to the key or may have been added when it was saved. Restore the exact 32 bytes, or save the key in base64.`);
+  }
+  return toBytes(key);
+}
+
+/** Returns the key in a text file, if there is one. @param {Uint8Array} content @param {string} name */
+function parseText(content, name) {
+  const mark = String.fromCharCode(...content.subarray(0, 2));
+  const encoding = mark === '\xff\xfe' ? 'utf-16le' : mark === '\xfe\xff' ? 'utf-16be' : 'utf-8';
+  const words = new TextDecoder(encoding).decode(content).split(/\p{White_Space}+/u).filter(Boolean);
+  const [first = '', second = '', third, digest] = words;
+  if (words.length === 1 && /^[!-~]{32}$/.test(first)) {
+    return toBytes(first);
+  }
+  const hasDigest = words.length === 4 && first === 'key' && third === 'MD5';
+  const key = decodeWords(hasDigest || (words.length === 2 && first === 'key') ? [second] : words, name);
+  if (key && hasDigest && base64(md5(key)) !== digest) {
+    throw new Error(t`The key in ${name} does not match its MD5 digest.`);
+  }
+  return key;
+}
+
+/** Decodes a key in hex or base64, which may be split into words. @param {string[]} words @param {string} name */
+function decodeWords(words, name) {
+  const text = words.join('').replace(/^["']+/, '').replace(/(?<!["'])["']+$/, '');
+  if (/^(0x)?[0-9a-fA-F]{64}$/.test(text)) {
+    if (words.length !== 1 && words.length !== keyBytes && words[0]?.length !== xxdLineLength) {
+      throw new Error(t`${name} is ambiguous: its groups of hex digits may be byte-swapped or belong to different keys. Save the 64 digits on one line.`);
+    }
+    return Uint8Array.from(text.slice(-2 * keyBytes).match(/../g) ?? [], (digits) => parseInt(digits, 16));
+  }
+  // Without padding, several words could be 32 plain characters and a title.
+  if (/^([A-Za-z0-9+/]{43}|[\w-]{43})=?$/.test(text) && (words.length === 1 || text.endsWith('='))) {
+    return toBytes(atob(text.replaceAll('-', '+').replaceAll('_', '/')));
+  }
+  return undefined;
 }
 
 /** Zeroes a key and removes it from the keyring. @param {CustomerKey} key */
