@@ -141,6 +141,7 @@ func (c *commandGenerator) nextCommand(mode metapb.Versioning) *metapb.Command {
 	if c.oneIn(8) {
 		cmd.Bucket = bytes.Repeat([]byte{3}, id.Size) // this bucket is often empty, so closing it can succeed
 	}
+	cmd.KeyRevision = c.Uint64N(6)
 	switch c.IntN(12) {
 	case 0, 1, 2:
 		cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: c.manifest(), Condition: c.condition(), Versioning: mode, Order: c.order()}}
@@ -148,6 +149,9 @@ func (c *commandGenerator) nextCommand(mode metapb.Versioning) *metapb.Command {
 		m := c.manifest()
 		m.Parts, m.Size = nil, 0
 		cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, ShareFrom: c.version(), Versioning: mode}}
+		if put := cmd.GetPutVersion(); c.oneIn(2) {
+			put.IfSource = &metapb.SourceCondition{VersionId: put.ShareFrom, Salt: c.envelope().Salt, Current: c.oneIn(2)}
+		}
 	case 4:
 		d := &metapb.DeleteVersion{Condition: c.condition(), Versioning: mode, MarkerId: c.randomID(), BypassGovernance: c.oneIn(2), Order: c.order()}
 		c.ids = append(c.ids, d.MarkerId)
@@ -184,7 +188,7 @@ func (c *commandGenerator) update() *metapb.UpdateVersion {
 		if !c.oneIn(9) { // a rotation that is combined with other changes is rejected
 			u = &metapb.UpdateVersion{VersionId: u.VersionId, NullVersion: u.NullVersion}
 		}
-		u.Envelope, u.IfSalt = c.envelope(), c.envelope().Salt
+		u.Envelope, u.IfSalt, u.IfCurrent = c.envelope(), c.envelope().Salt, c.oneIn(2)
 		return u
 	}
 	if c.oneIn(2) {
@@ -200,7 +204,7 @@ func (c *commandGenerator) update() *metapb.UpdateVersion {
 }
 
 func (c *commandGenerator) startUpload(cmd *metapb.Command, mode metapb.Versioning) {
-	u := &metapb.Upload{UploadId: c.randomID(), VersionId: c.randomID(), Tags: "t=0", Retention: c.retention()}
+	u := &metapb.Upload{UploadId: c.randomID(), VersionId: c.randomID(), Tags: "t=0", Retention: c.retention(), Envelope: c.envelope()}
 	c.ids = append(c.ids, u.VersionId)
 	c.uploads = append(c.uploads, &metapb.CompleteUpload{UploadId: u.UploadId, VersionId: u.VersionId, Etag: "e1", Versioning: mode, Condition: c.condition(), MinPartSize: c.Uint64N(3), Order: c.order()})
 	c.keys = append(c.keys, cmd.Key, string(cmd.Bucket))
@@ -232,7 +236,9 @@ func (c *commandGenerator) bucketCommand(cmd *metapb.Command) {
 	if c.oneIn(2) {
 		cmd.Bucket = bytes.Repeat([]byte{3}, id.Size)
 	}
-	switch c.IntN(3) {
+	switch c.IntN(4) {
+	case 3:
+		cmd.Op = &metapb.Command_FenceKeys{FenceKeys: &metapb.FenceKeys{Revision: c.Uint64N(4)}}
 	case 0:
 		cmd.Op = &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: c.oneIn(2), Turn: c.Uint64N(3)}}
 	case 1:

@@ -29,7 +29,7 @@ func (s *scenarioRunner) linearizabilityScenario(numFaults int) scenario {
 	return scenario{name, func(ctx context.Context) error {
 		begin := time.Now()
 		bucket := fmt.Sprintf("history-%d", len(s.results))
-		r, err := history.Start(ctx, history.Config{Fronts: s.fleet.fronts, Bucket: bucket, Seed: s.seed, Gap: s.gap / 4})
+		r, err := history.Start(ctx, history.Config{Fronts: s.fleet.fronts, Bucket: bucket, Seed: s.seed, Gap: s.gap / 4, Rotation: true})
 		if err != nil {
 			return err
 		}
@@ -50,8 +50,8 @@ func (s *scenarioRunner) linearizabilityScenario(numFaults int) scenario {
 			found = "FAILED"
 			s.recordFailure(name, errCheck.Error())
 		}
-		s.page.RecordCheck("porcupine %s for %d operations on %d keys through all nodes (%d with unknown outcome, %d faults) in %s",
-			found, v.Operations, v.Keys, v.Unknown, numFaults, v.Took.Round(time.Millisecond))
+		s.page.RecordCheck("porcupine %s for %d operations on %d keys through all nodes (%d key rotations, %d with unknown outcome, %d faults) in %s",
+			found, v.Operations, v.Keys, v.Rotations, v.Unknown, numFaults, v.Took.Round(time.Millisecond))
 		return errors.Join(err, ctx.Err())
 	}}
 }

@@ -30,7 +30,11 @@ func (c *client) run(ctx context.Context) {
 			return
 		default:
 		}
-		c.runOperation(ctx)
+		if c.number < c.cfg.Clients {
+			c.runOperation(ctx)
+		} else {
+			c.runSealedOperation(ctx)
+		}
 		if c.cfg.Gap > 0 {
 			time.Sleep(time.Duration(c.rand.Int64N(2 * int64(c.cfg.Gap)))) // think time
 		}

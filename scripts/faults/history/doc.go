@@ -11,6 +11,10 @@
 // ID. Once no requests are in flight, ListObjectVersions must return exactly the final stack, from
 // the top down.
 //
+// With Config.Rotation, other clients write, read, tag and delete SSE-C objects, rotate their keys
+// and copy them onto themselves. Such an object is modeled as the body and the SSE-C key of its
+// current version.
+//
 // # Unknown outcomes
 //
 // A request without a definite response may have been applied or may be applied later, so it has no

@@ -30,7 +30,7 @@ func (h *History) add(client int, in input, out output, startTime int64) {
 	defer h.mu.Unlock()
 	end := h.now()
 	switch {
-	case out.unknown && (in.kind == get || in.kind == getVersion):
+	case out.unknown && (in.kind == get || in.kind == getVersion || in.sealed.kind == sealedGet):
 		return // a read without a result carries no information
 	case out.unknown:
 		end = never
@@ -74,6 +74,7 @@ func (h *History) annotateAndPrune() {
 // Result holds statistics about a linearizability check.
 type Result struct {
 	Operations, Unknown, Keys int
+	Rotations                 int // successful key rotations
 	Took                      time.Duration
 }
 
@@ -92,6 +93,9 @@ func (h *History) check(htmlPath string) (Result, error) {
 		keys[h.ops[i].Input.(input).key] = true
 		if h.ops[i].Return == never {
 			v.Unknown++
+		}
+		if h.ops[i].Input.(input).sealed.kind == sealedRotate && h.ops[i].Output == (output{}) {
+			v.Rotations++
 		}
 	}
 	v.Keys = len(keys)

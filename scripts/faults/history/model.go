@@ -20,10 +20,11 @@ const (
 	remove     // creates a delete marker
 	removeVersion
 	listVersions // the final listing, with no other requests in flight
+	sealed       // an operation on an SSE-C object; see input.sealed
 )
 
 func (k opKind) String() string {
-	return [...]string{"put", "put if absent", "put if match", "get", "get version", "delete", "delete version", "versions"}[k]
+	return [...]string{"put", "put if absent", "put if match", "get", "get version", "delete", "delete version", "versions", "SSE-C"}[k]
 }
 
 // deleteMarker is the value that represents a delete marker in the model. The values that represent
@@ -37,6 +38,7 @@ type input struct {
 	value    uint32        // value of the body being written
 	want     uint32        // value that the condition or version ID refers to
 	position finalPosition // position of value in the final listing
+	sealed   sealedInput
 }
 
 // finalPosition is the position of a version in the final listing, or zero if the version was
@@ -53,6 +55,7 @@ type state struct {
 	stack   string
 	rank    uint32
 	markers uint32 // delete markers created so far
+	sealed  sealedState
 }
 
 // push adds value to the top of the stack. It reports whether the resulting order is consistent
@@ -73,10 +76,11 @@ func (s state) push(value uint32, pos finalPosition) (bool, any) {
 
 // output describes a response.
 type output struct {
-	unknown bool   // the outcome is unknown
-	failed  bool   // not found, or precondition failed
-	value   uint32 // value of the body that was read
-	stack   string // result of listVersions
+	unknown  bool   // the outcome is unknown
+	failed   bool   // not found, or precondition failed
+	wrongKey bool   // the SSE-C key does not open the object
+	value    uint32 // value of the body that was read
+	stack    string // result of listVersions
 }
 
 // push returns stack with value added on top. A stack is encoded as four bytes per version, newest
@@ -133,6 +137,10 @@ func step(before, in, out any) (bool, any) {
 		return true, s
 	case listVersions:
 		return o.stack == stack, s
+	case sealed:
+		var want output
+		want, s.sealed = s.sealed.apply(i.sealed)
+		return o.unknown || o == want, s
 	}
 	return false, s
 }
@@ -156,6 +164,9 @@ var model = porcupine.Model{
 	DescribeOperation: func(in, out any) string {
 		i, o := in.(input), out.(output)
 		text := i.kind.String()
+		if i.kind == sealed {
+			text += " " + i.sealed.String()
+		}
 		if i.value != 0 {
 			text += fmt.Sprintf(" %d", i.value)
 		}
@@ -167,12 +178,17 @@ var model = porcupine.Model{
 			return text + " → ?"
 		case o.failed:
 			return text + " → no"
-		case i.kind == get:
+		case o.wrongKey:
+			return text + " → wrong key"
+		case i.kind == get, o.value != 0 && i.kind == sealed:
 			return fmt.Sprintf("%s → %d", text, o.value)
 		}
 		return text
 	},
 	DescribeState: func(now any) string {
+		if s := now.(state).sealed; s.value != deleteMarker {
+			return fmt.Sprintf("%d under key %d", s.value, s.key)
+		}
 		var all []string
 		for s := now.(state).stack; s != ""; s = s[4:] {
 			all = append(all, fmt.Sprint(top(s)))

@@ -2,6 +2,7 @@ package history
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"sync"
@@ -23,6 +24,9 @@ type Config struct {
 	Clients int
 	// Gap is the mean delay between a client's operations.
 	Gap time.Duration
+	// Rotation adds clients that rotate the keys of SSE-C objects, both in Bucket and in a second,
+	// unversioned bucket. It requires a cluster whose upgrade is finished.
+	Rotation bool
 }
 
 const (
@@ -56,10 +60,11 @@ type Recorder struct {
 	history *History
 	values  atomic.Uint32 // value of the most recent body
 
-	mu      sync.Mutex
-	keys    [hotKeys]*hotKey
-	retired []string
-	byID    map[string]uint32 // version ID → value
+	mu         sync.Mutex
+	keys       [hotKeys]*hotKey
+	retired    []string
+	sealedUses [sealedSlots]int  // see acquireSealedObject
+	byID       map[string]uint32 // version ID → value
 
 	stop    chan struct{}
 	running sync.WaitGroup
@@ -82,7 +87,13 @@ func Start(ctx context.Context, cfg Config) (*Recorder, error) {
 	if err := c.EnableVersioning(ctx, cfg.Bucket); err != nil {
 		return nil, fmt.Errorf("history: enable versioning: %w", err)
 	}
-	for n := range cfg.Clients {
+	if cfg.Rotation {
+		if err := c.MakeBucket(ctx, cfg.Bucket+unversionedSuffix, minio.MakeBucketOptions{}); err != nil {
+			return nil, fmt.Errorf("history: create bucket: %w", err)
+		}
+		r.client += rotationClients
+	}
+	for n := range r.client {
 		w := &client{Recorder: r, number: n, rand: rand.New(rand.NewPCG(cfg.Seed, uint64(n)+1))}
 		r.running.Go(func() { w.run(ctx) })
 	}
@@ -168,6 +179,8 @@ func (r *Recorder) Check(ctx context.Context, htmlPath string, minOps int) (Resu
 	case err != nil:
 	case v.Operations-v.Unknown <= v.Keys: // Finish adds one listing per key
 		err = fmt.Errorf("history: the outcome of all %d client operations is unknown", v.Unknown)
+	case r.cfg.Rotation && v.Rotations == 0:
+		err = errors.New("history: no key rotation succeeded")
 	case v.Operations < minOps:
 		err = limit.Missed("history: %d operations were recorded; the minimum is %d", v.Operations, minOps)
 	}
