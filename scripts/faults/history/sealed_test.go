@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
+	"holdfast/proto/metapb"
 	"holdfast/scripts/faults/load"
 )
 
@@ -42,6 +43,8 @@ func TestCheckRejectsLostRotations(t *testing.T) {
 func TestRotationIsLinearizable(t *testing.T) {
 	slowtest.Integration(t)
 	s, roots := storetest.New(t), x509.NewCertPool()
+	// Slow commits let other requests run between an operation's query and its command.
+	s.Meta.FailCommands(func(*metapb.Command) error { time.Sleep(time.Millisecond); return nil })
 	roots.AddCert(s.HTTP.Certificate())
 	fronts := load.NewFronts(load.ClientConfig{User: storetest.User, Password: storetest.Key, Roots: roots})
 	if _, err := fronts.Add("node", s.HTTP.Listener.Addr().String()); err != nil {
@@ -51,7 +54,7 @@ func TestRotationIsLinearizable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const objects = 15
+	const objects = 6
 	for uses := 0; uses < objects*maxOpsPerKey; time.Sleep(10 * time.Millisecond) {
 		r.mu.Lock()
 		uses = min(r.sealedUses[0], r.sealedUses[1])
