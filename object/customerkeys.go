@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -15,12 +16,13 @@ import (
 const DocumentCustomerKeys = "customer-keys"
 
 // CustomerKeyChange describes a change to the registered keys of a bucket. Set exactly one of
-// Register, Retire and Enforce.
+// Register, Retire, Reactivate, Remove and Enforce.
 type CustomerKeyChange struct {
-	Name     string // for Register and Retire
-	Register *seal.CustomerKey
-	Retire   bool
-	Enforce  *bool
+	Name                       string // not used with Enforce
+	Register                   *seal.CustomerKey
+	Retire, Reactivate, Remove bool
+	Force                      bool // see customerkey.Registry.Remove
+	Enforce                    *bool
 }
 
 // ChangeCustomerKeys changes the registered keys of a bucket and returns the result. When it
@@ -52,10 +54,17 @@ func (e *Engine) tryChangeCustomerKeys(ctx context.Context, bucket string, chang
 		err = r.SetEnforced(*change.Enforce)
 	case change.Retire:
 		err = r.Retire(change.Name, e.cfg.Now())
+	case change.Reactivate:
+		err = r.Reactivate(change.Name)
+	case change.Remove:
+		if err = r.Remove(change.Name, change.Force); err == nil {
+			// The update below fails if the key is reactivated in the meantime.
+			err = e.checkKeyNameUnused(ctx, b, change.Name)
+		}
 	default:
 		err = e.registerKey(r, change.Name, change.Register)
 	}
-	if err != nil || len(r.Keys) == 0 {
+	if err != nil || r.Salt == nil { // without a salt, the bucket has never had a registry
 		return r.List, err
 	}
 	doc, err := r.Encode()
@@ -76,7 +85,31 @@ func (e *Engine) registerKey(r *customerkey.Registry, name string, key *seal.Cus
 	if err != nil {
 		return err
 	}
+	if r.Find(name) == nil { // release 0.4.0 accepted any name
+		if err := checkNameIsNoKey(r, name, key); err != nil {
+			return err
+		}
+	}
 	return r.Register(name, fingerprint, e.cfg.Now())
+}
+
+// checkNameIsNoKey returns an error if name reveals key, or contains another key of r.
+func checkNameIsNoKey(r *customerkey.Registry, name string, key *seal.CustomerKey) error {
+	if err := customerkey.CheckNameHidesKey(name, key.ExportHeaders); err != nil {
+		return err
+	}
+	for encoded, digest := range customerkey.KeysInName(name) {
+		other, err := seal.ParseCustomerKey(seal.Algorithm, encoded, digest)
+		if err != nil {
+			return err
+		}
+		known, err := registeredName(r, other)
+		other.Zero()
+		if err != nil || known != "" {
+			return cmp.Or(err, customerkey.ErrNameRevealsKey())
+		}
+	}
+	return nil
 }
 
 // requireLevelForKeys returns an error if some nodes may not support rotation or registered keys.

@@ -3,8 +3,14 @@ package object
 import (
 	"context"
 	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
 
 	"holdfast/bucket/customerkey"
+	"holdfast/bucket/replication"
+	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
@@ -18,6 +24,8 @@ type KeyUsageRequest struct {
 	Uploads           bool   // list incomplete uploads instead of versions
 	// Key and SourceKey, if not nil, are tested against each envelope to see if they unwrap it.
 	Key, SourceKey *seal.CustomerKey
+	// Checkpoint requests a customerkey.Checkpoint, which costs one command per metadata group.
+	Checkpoint bool
 }
 
 // ListKeyUsage returns a page of SSE-C versions or uploads and reports which key each one uses. It
@@ -27,6 +35,9 @@ func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page cust
 	if err := e.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
 		return page, err
 	}
+	if r.Checkpoint {
+		e.InvalidateBucket(r.Bucket)
+	}
 	b, err := e.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return page, err
@@ -34,15 +45,51 @@ func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page cust
 	if page, err = newUsagePage(&b, &r); err != nil {
 		return page, err
 	}
-	entries, more, err := e.listEnvelopes(ctx, b, &r)
+	if r.Checkpoint {
+		err := e.fenceKeyWrites(ctx, b)
+		if err != nil && !kind.Is(err, kind.InvalidRequest) { // InvalidRequest: the upgrade is unfinished
+			return page, err
+		}
+		page.Checkpoint = &customerkey.Checkpoint{Revision: fmt.Sprintf("%d.%d", b.Created.UnixMilli(), b.Revision), Fenced: err == nil}
+	}
+	err = e.fillUsagePage(ctx, b, &r, &page)
+	return page, err
+}
+
+// checkKeyNameUnused returns kind.InvalidRequest if a version or an upload records the given key
+// name. The key must be retired in b.
+func (e *Engine) checkKeyNameUnused(ctx context.Context, b bucketRecord, name string) error {
+	if err := e.fenceKeyWrites(ctx, b); err != nil {
+		return err
+	}
+	for _, uploads := range []bool{true, false} { // in this order, because an upload can become a version
+		for r := (KeyUsageRequest{Bucket: b.Name, Limit: MaxListKeys, Uploads: uploads}); ; {
+			var page customerkey.UsagePage
+			if err := e.fillUsagePage(ctx, b, &r, &page); err != nil {
+				return err
+			}
+			if slices.ContainsFunc(page.Uses, func(u customerkey.Use) bool { return u.KeyName == name }) {
+				return kind.New(kind.InvalidRequest, "The key %q cannot be removed because versions or incomplete uploads use it. To count them, run: holdfast key usage", name)
+			}
+			if r.KeyAfter, r.IDAfter = page.NextKey, page.NextID; r.KeyAfter == "" {
+				break
+			}
+		}
+	}
+	return nil
+}
+
+// fillUsagePage adds the entries and the markers to page.
+func (e *Engine) fillUsagePage(ctx context.Context, b bucketRecord, r *KeyUsageRequest, page *customerkey.UsagePage) error {
+	entries, more, err := e.listEnvelopes(ctx, b, r)
 	if err != nil {
-		return page, err
+		return err
 	}
 	for _, en := range entries {
 		switch c := en.Current; {
 		case c.GetDeleteMarker():
 		case c.GetSealed() && !c.Managed, isSSEC(en.Upload.GetEnvelope()):
-			page.Uses = append(page.Uses, e.describeKeyUse(ctx, target{bucket: b.id, bucketName: b.Name, key: en.Key}, en, &r))
+			page.Uses = append(page.Uses, e.describeKeyUse(ctx, target{bucket: b.id, bucketName: b.Name, key: en.Key}, en, r))
 		case !r.Uploads:
 			page.Skipped++
 		}
@@ -54,7 +101,7 @@ func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page cust
 			page.NextID = versionMarker(last)
 		}
 	}
-	return page, nil
+	return nil
 }
 
 func newUsagePage(b *bucketRecord, r *KeyUsageRequest) (page customerkey.UsagePage, err error) {
@@ -89,6 +136,9 @@ func (e *Engine) describeKeyUse(ctx context.Context, t target, en *metapb.Entry,
 		return use
 	}
 	use.KeyName, use.Claimed = env.KeyName, env.KeyNameClaimed
+	if env.RewrappedMs >= minRotationMs {
+		use.Rotated, use.RotationStatus = time.UnixMilli(env.RewrappedMs).UTC(), rotationStatus(en.Details)
+	}
 	var err error
 	if use.OpensWithKey, err = e.opensEnvelope(ctx, t, env, version, r.Key); err == nil {
 		use.OpensWithSourceKey, err = e.opensEnvelope(ctx, t, env, version, r.SourceKey)
@@ -97,4 +147,24 @@ func (e *Engine) describeKeyUse(ctx context.Context, t target, en *metapb.Entry,
 		use.Untested = "its envelope cannot be read: " + err.Error()
 	}
 	return use
+}
+
+// minRotationMs separates the two meanings of an envelope's RewrappedMs. A change of the key sets it
+// to the current time, whereas recording the key's name only increments it.
+const minRotationMs = 1 << 32
+
+// rotationStatus returns customerkey.Use.RotationStatus for the rotated version m. A version that
+// failed because its target accepts no SSE-C objects has no replica. A version that has an error but
+// no status has a replica that no rule covers any longer.
+func rotationStatus(m *metapb.Manifest) string {
+	switch status := m.GetReplication(); {
+	case status == replication.Pending:
+		return status
+	case strings.HasPrefix(m.GetReplicationError(), "SrcObjectNotEligible"):
+		return ""
+	case status == replication.Failed, status == "" && m.GetReplicationError() != "":
+		return replication.Failed
+	default:
+		return ""
+	}
 }

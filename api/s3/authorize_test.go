@@ -45,6 +45,7 @@ var awsRequiredActions = map[string]string{
 
 	// Holdfast's extensions
 	"RegisterCustomerKey": "ManageCustomerKeys", "RetireCustomerKey": "ManageCustomerKeys", "EnforceCustomerKeys": "ManageCustomerKeys",
+	"ReactivateCustomerKey": "ManageCustomerKeys", "RemoveCustomerKey": "ManageCustomerKeys",
 	"ListCustomerKeys": "GetEncryptionConfiguration", "ListCustomerKeyVersions": "ListBucketVersions", "ListCustomerKeyUploads": "ListBucketMultipartUploads",
 }
 
@@ -170,7 +171,8 @@ func TestEveryOperationIsAuthorized(t *testing.T) {
 				t.Errorf("%s, all but one: got %d %s", rt.op, got.StatusCode, got.body)
 			}
 		}
-		if refused, got := tryRoute(t, rt, may, &otherCredentials); refused {
+		rootOnly := rt.op == "ReactivateCustomerKey" || rt.op == "RemoveCustomerKey"
+		if refused, got := tryRoute(t, rt, may, &otherCredentials); refused != rootOnly {
 			t.Errorf("%s, allowed: got %d %s", rt.op, got.StatusCode, got.body)
 		}
 	}

@@ -46,6 +46,9 @@ func (c *call) listBuckets() error {
 	h := newHeaders(c.w.Header())
 	c.setReplicaSupportHeader(&h)
 	c.setCiphertextSupportHeader(&h)
+	if err := c.setUnlistedBucketsHeader(&h); err != nil {
+		return err
+	}
 	doc := s3xml.ListBuckets{Buckets: make([]s3xml.Bucket, len(list)), Prefix: prefix, Owner: c.s.aclUser(c.principal.Account.Canonical)}
 	folders := c.folderFilter()
 	for i := range list {

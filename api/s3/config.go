@@ -2,6 +2,7 @@ package s3
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"log/slog"
 	"net/http"
@@ -90,6 +91,12 @@ type Config struct {
 	Replicas Replicas
 	// Sources provides the clusters that may replicate to this one. It may be nil.
 	Sources Sources
+	// ImportingBuckets returns the buckets of all unfinished imports, including buckets that do not
+	// exist yet. It may be nil.
+	ImportingBuckets func(context.Context) ([]string, error)
+	// LastMetadataBackup returns the time of the newest metadata backups, or the zero time. It may be
+	// nil.
+	LastMetadataBackup func(context.Context) time.Time
 	// MinIO handles requests under /minio/admin/. If it is nil, they are rejected.
 	MinIO http.Handler
 	// Now returns the time used to verify signatures. The default is time.Now.

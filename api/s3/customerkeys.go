@@ -6,6 +6,7 @@ import (
 
 	"holdfast/bucket/customerkey"
 	"holdfast/internal/audit"
+	"holdfast/internal/kind"
 	"holdfast/object"
 )
 
@@ -15,15 +16,19 @@ import (
 
 // listCustomerKeys returns the bucket's registered keys, without their fingerprints.
 func (c *call) listCustomerKeys() error {
-	b, err := c.bucketInfo()
-	if err != nil {
-		return err
-	}
-	r, err := customerkey.Decode(b.Documents[object.DocumentCustomerKeys])
+	r, err := c.keyRegistry()
 	if err != nil {
 		return err
 	}
 	return c.sendKeyList(r.List)
+}
+
+func (c *call) keyRegistry() (*customerkey.Registry, error) {
+	b, err := c.bucketInfo()
+	if err != nil {
+		return nil, err
+	}
+	return customerkey.Decode(b.Documents[object.DocumentCustomerKeys])
 }
 
 // registerCustomerKey registers the key that the request's SSE-C headers contain.
@@ -39,6 +44,27 @@ func (c *call) registerCustomerKey() error {
 
 func (c *call) retireCustomerKey() error {
 	return c.changeCustomerKeys(object.CustomerKeyChange{Name: c.query.get("retire-customer-key"), Retire: true})
+}
+
+func (c *call) reactivateCustomerKey() error {
+	return c.changeCustomerKeysAsRoot(object.CustomerKeyChange{Name: c.query.get("reactivate-customer-key"), Reactivate: true})
+}
+
+func (c *call) removeCustomerKey() error {
+	return c.changeCustomerKeysAsRoot(object.CustomerKeyChange{Name: c.query.get("remove-customer-key"), Remove: true, Force: c.query.get("force") == "true"})
+}
+
+// changeCustomerKeysAsRoot applies a change that undoes a retirement. No policy can grant such a
+// change, because the owner may have destroyed the key.
+func (c *call) changeCustomerKeysAsRoot(change object.CustomerKeyChange) error {
+	b, err := c.bucketInfo()
+	if err != nil {
+		return err
+	}
+	if who := c.principal; !who.IsRoot() || len(who.Session) > 0 || who.Account.Canonical != b.Owner {
+		return kind.New(kind.AccessDenied, "Only the root user of the bucket's account can reactivate or remove a registered key.")
+	}
+	return c.changeCustomerKeys(change)
 }
 
 func (c *call) enforceCustomerKeys() error {
@@ -59,17 +85,25 @@ func (c *call) changeCustomerKeys(change object.CustomerKeyChange) error {
 }
 
 // addKeyChangeToAudit adds the details of a requested key registry change, if any, to the audit
-// entry.
+// entry. A rejected name is omitted unless it is registered, because it may be a key.
 func (c *call) addKeyChangeToAudit(api *audit.API) {
 	switch c.route.op {
-	case "RegisterCustomerKey", "RetireCustomerKey":
-		if name := c.query.get(c.route.query); customerkey.CheckName(name) == nil {
+	case "RegisterCustomerKey", "RetireCustomerKey", "ReactivateCustomerKey", "RemoveCustomerKey":
+		if name := c.query.get(c.route.query); api.StatusCode == http.StatusOK || c.isRegisteredKeyName(name) {
 			api.KeyName = name
 		}
 	case "EnforceCustomerKeys":
 		enforce := c.query.get(c.route.query) == "true"
 		api.Enforce = &enforce
 	}
+}
+
+func (c *call) isRegisteredKeyName(name string) bool {
+	if c.principal == nil { // an unauthenticated request must not cause a lookup
+		return false
+	}
+	r, err := c.keyRegistry()
+	return err == nil && r.Find(name) != nil
 }
 
 func (c *call) sendKeyList(list customerkey.List) error {
@@ -103,8 +137,14 @@ func (c *call) listKeyUsage(uploads bool) error {
 	}
 	page, err := c.s.cfg.Engine.ListKeyUsage(c.ctx, object.KeyUsageRequest{
 		Bucket: c.bucket, Prefix: c.query.get("prefix"), KeyAfter: c.query.get("key-marker"), IDAfter: c.query.get("id-marker"),
-		Limit: max(1, limit), Uploads: uploads, Key: c.customer, SourceKey: c.sourceCustomer,
+		Limit: max(1, limit), Uploads: uploads, Key: c.customer, SourceKey: c.sourceCustomer, Checkpoint: c.query.has("checkpoint"),
 	})
+	if err == nil && !c.query.has("key-marker") {
+		page.Importing, err = c.isImportUnfinished()
+	}
+	if err == nil && page.Checkpoint != nil {
+		err = c.completeCheckpoint(page.Checkpoint)
+	}
 	if err != nil {
 		return err
 	}

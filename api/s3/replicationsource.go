@@ -20,6 +20,8 @@ type Sources interface {
 	// LookupSource is a sigv4.Lookup for replication sources. The Who field of its result is an
 	// *access.Source.
 	LookupSource(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
+	// Sources returns all replication sources.
+	Sources(ctx context.Context) ([]*access.Source, error)
 	// RecordRejectedSource records that a cluster tried to replicate with a user's access key, so
 	// that the operator can be warned.
 	RecordRejectedSource(ctx context.Context, bucket, accessKey string)

@@ -110,7 +110,9 @@ func bucketRoutes() []route {
 		{op: "CreateBucketMetadataConfiguration", method: post, level: b, query: "metadataConfiguration"},
 		{op: "CreateBucketMetadataTableConfiguration", method: post, level: b, query: "metadataTable"},
 		{op: "EnforceCustomerKeys", method: post, level: b, query: "enforce-customer-keys", run: (*call).enforceCustomerKeys},
+		{op: "ReactivateCustomerKey", method: post, level: b, query: "reactivate-customer-key", run: (*call).reactivateCustomerKey},
 		{op: "RegisterCustomerKey", method: post, level: b, query: "register-customer-key", run: (*call).registerCustomerKey},
+		{op: "RemoveCustomerKey", method: post, level: b, query: "remove-customer-key", run: (*call).removeCustomerKey},
 		{op: "RetireCustomerKey", method: post, level: b, query: "retire-customer-key", run: (*call).retireCustomerKey},
 		{op: "PostObject", method: post, level: b, run: (*call).postObject, form: true},
 

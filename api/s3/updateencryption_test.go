@@ -79,6 +79,9 @@ func TestAuditEntryDescribesKeyChange(t *testing.T) {
 		c.query, _ = parseQuery(nil, rawQuery)
 		c.route = rt.find(c)
 		var api audit.API
+		if !strings.Contains(rawQuery, "abab") {
+			api.StatusCode = 200
+		}
 		c.addKeyChangeToAudit(&api)
 		if text, err := json.Marshal(&api); err != nil || !strings.Contains(string(text), want) {
 			t.Errorf("%s: %s, %v", rawQuery, text, err)

@@ -2,15 +2,14 @@
 // documents that report key usage.
 //
 // A registry maps names to salted fingerprints (see seal.CustomerKey.Fingerprint). A version stores
-// only the name of its key. A name therefore refers to the same key for the life of the bucket: a
-// key can be retired, but not renamed or removed.
+// only the name of its key. A key therefore cannot be renamed, and can be removed only while no
+// version records its name.
 package customerkey
 
 import (
 	"crypto/subtle"
 	"encoding/json"
 	"slices"
-	"strings"
 	"time"
 
 	"holdfast/internal/kind"
@@ -20,9 +19,6 @@ const (
 	// MaxKeys is the maximum number of keys per bucket, including retired keys. The limit keeps the
 	// registry small, because every SSE-C write reads it.
 	MaxKeys = 250
-	// MaxName is the maximum length of a key name in bytes. The limit is below the length of a
-	// base64- or hex-encoded key, so a key that is mistakenly passed as a name is never stored.
-	MaxName = 40
 
 	formatVersion = 1
 	saltSize      = 32
@@ -74,20 +70,6 @@ func (r *Registry) Encode() ([]byte, error) {
 	return json.Marshal(r)
 }
 
-// CheckName returns an error if name is not a valid key name.
-func CheckName(name string) error {
-	isInvalid := func(c rune) bool { return !isAlphanumeric(c) && !strings.ContainsRune("._-", c) }
-	if name == "" || len(name) > MaxName || !isAlphanumeric(rune(name[0])) || strings.ContainsFunc(name, isInvalid) {
-		// Omit the name from the error, because the user may have pasted a key by mistake.
-		return kind.New(kind.InvalidArgument, "A key name must be 1 to %d ASCII letters, digits, '.', '_' or '-', and start with a letter or digit.", MaxName)
-	}
-	return nil
-}
-
-func isAlphanumeric(c rune) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
-}
-
 // Find returns the key with the given name, or nil.
 func (l *List) Find(name string) *Key {
 	if i := slices.IndexFunc(l.Keys, func(k Key) bool { return k.Name == name }); i >= 0 {
@@ -134,25 +116,58 @@ func (r *Registry) Register(name string, fingerprint []byte, now time.Time) erro
 	case r.Find(name) != nil:
 		return kind.New(kind.InvalidRequest, "A different key is already registered as %q. Choose another name.", name)
 	case len(r.Keys) >= MaxKeys:
-		return kind.New(kind.InvalidRequest, "A bucket can have at most %d registered keys.", MaxKeys)
+		return kind.New(kind.InvalidRequest, "A bucket can have at most %d registered keys. The root user can remove unused keys with: holdfast key remove", MaxKeys)
 	}
 	r.Keys = append(r.Keys, Key{Name: name, Registered: now.UTC().Truncate(time.Second)})
 	r.Fingerprints = append(r.Fingerprints, fingerprint)
 	return nil
 }
 
-// Retire permanently prevents writes with the named key.
-func (l *List) Retire(name string, now time.Time) error {
+// lookup is like Find, but returns an error if there is no such key. The error omits the name, which
+// may be a key that was pasted by mistake.
+func (l *List) lookup(name string) (*Key, error) {
+	if k := l.Find(name); k != nil {
+		return k, nil
+	}
 	if err := CheckName(name); err != nil {
-		return err
+		return nil, err
 	}
-	k := l.Find(name)
-	if k == nil {
-		return kind.New(kind.InvalidRequest, "This bucket has no key named %q. To see its keys, run: holdfast key list", name)
-	}
-	if !k.IsRetired() {
+	return nil, kind.New(kind.InvalidRequest, "This bucket has no key with that name. To see its keys, run: holdfast key list")
+}
+
+// Retire prevents writes with the named key.
+func (l *List) Retire(name string, now time.Time) error {
+	k, err := l.lookup(name)
+	if err == nil && !k.IsRetired() {
 		k.Retired = now.UTC().Truncate(time.Second)
 	}
+	return err
+}
+
+// Reactivate allows writes with the named key again.
+func (l *List) Reactivate(name string) error {
+	k, err := l.lookup(name)
+	if err == nil {
+		k.Retired = time.Time{}
+	}
+	return err
+}
+
+// Remove deletes the named key, which the caller must verify to be unused. The key must be retired,
+// so that no write can use it during that verification. A bucket that does not enforce registered
+// keys accepts a removed key again, so Remove then requires force.
+func (r *Registry) Remove(name string, force bool) error {
+	k, err := r.lookup(name)
+	switch {
+	case err != nil:
+		return err
+	case !k.IsRetired():
+		return kind.New(kind.InvalidRequest, "The key %q must be retired before it can be removed. Run: holdfast key retire", name)
+	case !r.Enforced && !force:
+		return kind.New(kind.InvalidRequest, "This bucket accepts unregistered keys, so removing %q would allow writes with that key again. Run \"holdfast key enforce\" first, or pass --force.", name)
+	}
+	i := slices.Index(r.Keys, *k)
+	r.Keys, r.Fingerprints = slices.Delete(r.Keys, i, i+1), slices.Delete(r.Fingerprints, i, i+1)
 	return nil
 }
 

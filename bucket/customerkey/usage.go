@@ -1,5 +1,7 @@
 package customerkey
 
+import "time"
+
 // Use describes one SSE-C version or incomplete multipart upload.
 type Use struct {
 	Key       string `json:"key"`
@@ -17,6 +19,11 @@ type Use struct {
 	OpensWithSourceKey bool `json:"opensWithSourceKey,omitempty"`
 	// Untested explains why the keys could not be tested. It is empty if they were tested.
 	Untested string `json:"untested,omitempty"`
+	// Rotated is the time at which the version's key was last changed, on any site.
+	Rotated time.Time `json:"rotated,omitzero"`
+	// RotationStatus is set if a replica may still have an earlier key. It is PENDING while the
+	// rotation is being replicated, and FAILED if it was rejected or no rule covers the replica.
+	RotationStatus string `json:"rotationStatus,omitempty"`
 }
 
 // UsagePage is a page of the SSE-C versions or uploads of a bucket, sorted by object key.
@@ -33,4 +40,35 @@ type UsagePage struct {
 	// NextKey and NextID are the markers of the next page. NextKey is empty on the last page.
 	NextKey string `json:"nextKey,omitempty"`
 	NextID  string `json:"nextId,omitempty"`
+	// Importing is set if an unfinished import can add versions with any key to the bucket. Only
+	// the first page of a listing reports it.
+	Importing bool `json:"importing,omitempty"`
+	// Checkpoint is set if the request asked for it, except by release 0.4.0.
+	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 }
+
+// Checkpoint holds the state of a bucket before or after a scan. A scan of all uploads and then all
+// versions finds every use of a key if the registry rejects the key, and if both checkpoints are
+// fenced and have the same revision.
+type Checkpoint struct {
+	// Revision changes with any setting of the bucket, and when the bucket is recreated.
+	Revision string `json:"revision"`
+	// Fenced is set if no write that the page's registry rejects can commit any longer. It is false
+	// until the cluster upgrade is finished.
+	Fenced bool `json:"fenced"`
+	// ReceivesReplicas is set if another site may replicate to the bucket. A replica's key is known
+	// only by the name that it has there, if any.
+	ReceivesReplicas bool `json:"receivesReplicas,omitempty"`
+	// MetadataBackup is the time to which a recovery from the newest metadata backups could return
+	// an object. It is zero if there are no backups.
+	MetadataBackup time.Time `json:"metadataBackup,omitzero"`
+}
+
+// If a ListBuckets request has the header HeaderUnlisted, the response has the same header. Its value
+// reports whether the listing omits buckets of the caller's account.
+const (
+	HeaderUnlisted    = "X-Holdfast-Unlisted-Buckets"
+	UnlistedNone      = "none"
+	UnlistedDenied    = "denied"    // the caller's policies may hide buckets
+	UnlistedImporting = "importing" // an unfinished import may create buckets
+)

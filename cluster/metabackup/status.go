@@ -1,6 +1,7 @@
 package metabackup
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
+	"holdfast/meta"
 	"holdfast/meta/backup"
 )
 
@@ -83,6 +85,18 @@ func Summarize(view *cluster.View, groups int, reports map[id.Node]*Report, now 
 		problems = append(problems, "the metadata backup is overdue; run `holdfast admin metadata backup` to write it or see why it fails")
 	}
 	return s, problems, append(notes, inv.unmanagedNotes()...)
+}
+
+// LastObjectBackup returns the time of the last backup of the object group that was backed up least
+// recently. It ignores groups without a reachable backup, and returns the zero time if none has one.
+func (j *Job) LastObjectBackup(ctx context.Context) (last time.Time) {
+	inv := j.collect(ctx)
+	for group := range inv.generations {
+		if t := inv.newest(group).Time; group != meta.SystemGroup && (last.IsZero() || t.Before(last)) {
+			last = t
+		}
+	}
+	return last
 }
 
 func (inv *inventory) groupStatus(group uint32) GroupStatus {

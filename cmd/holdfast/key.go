@@ -51,6 +51,7 @@ Holdfast does not store the key. If you lose it, objects encrypted with it canno
 			return err
 		},
 	})
-	key.AddCommand(newKeyRegisterCmd(), newKeyListCmd(), newKeyEnforceCmd(), newKeyLabelCmd(), newKeyRotateCmd(), newKeyRetireCmd(), newKeyUsageCmd())
+	key.AddCommand(newKeyRegisterCmd(), newKeyListCmd(), newKeyEnforceCmd(), newKeyLabelCmd(), newKeyRotateCmd(), newKeyRetireCmd(),
+		newKeyUsageCmd(), newKeyReactivateCmd(), newKeyRemoveCmd())
 	return key
 }

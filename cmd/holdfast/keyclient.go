@@ -43,12 +43,14 @@ AWS_CA_BUNDLE and AWS_SESSION_TOKEN are optional. Profiles are not read.`
 
 // keySession holds the state of one "holdfast key" command that works on a bucket.
 type keySession struct {
-	store          *client.Client
-	bucket, prefix string
-	out, errs      *screen
-	json           bool
-	connected      bool // a response has been received, so connection errors are temporary
-	keys           []*seal.CustomerKey
+	store           *client.Client
+	bucket, prefix  string
+	out, errs       *screen
+	json            bool
+	connected       bool // a response has been received, so connection errors are temporary
+	replicasChecked bool // see the flag of "key usage"
+	matched         bool // a scan has found an object
+	keys            []*seal.CustomerKey
 }
 
 // withKeySession configures cmd to take an S3 location as its only argument, and to call run with
@@ -59,8 +61,10 @@ func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySess
 	cmd.Long += "\n\n" + keyConnectionHelp
 	boolVar(cmd.Flags(), &s.json, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {
-		if s.bucket, s.prefix, err = parseS3Location(args[0]); err != nil {
-			return err
+		if len(args) > 0 { // "key usage --all-buckets" has no location
+			if s.bucket, s.prefix, err = parseS3Location(args[0]); err != nil {
+				return err
+			}
 		}
 		if s.prefix != "" && !strings.Contains(cmd.Use, "PREFIX") {
 			return fmt.Errorf("this command does not accept a prefix; use s3://%s", s.bucket)
@@ -77,6 +81,13 @@ func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySess
 		return run(cmd.Context(), s)
 	}
 	return cmd
+}
+
+// at returns a session for another location, which shares the connection of s.
+func (s *keySession) at(bucket, prefix string) *keySession {
+	other := *s
+	other.bucket, other.prefix = bucket, prefix
+	return &other
 }
 
 func (s *keySession) close() {
@@ -175,14 +186,24 @@ func (s *keySession) sendOnce(ctx context.Context, method, key string, query url
 // call sends a request for the bucket, and decodes the JSON response into result.
 func (s *keySession) call(ctx context.Context, method string, query url.Values, header http.Header, result any) error {
 	body, err := s.send(ctx, method, "", query, header)
-	var untrusted x509.UnknownAuthorityError
-	switch {
-	case errors.As(err, &untrusted):
+	return s.decodeResponse(body, err, result)
+}
+
+// explainUntrusted replaces an error about the server's certificate with its remedy.
+func (s *keySession) explainUntrusted(err error) error {
+	if _, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
 		return fmt.Errorf("the certificate of %s is not trusted: set AWS_CA_BUNDLE to the cluster's ca.pem", s.store.Address())
+	}
+	return err
+}
+
+// decodeResponse decodes the JSON in body into result, or explains the request's error.
+func (s *keySession) decodeResponse(body []byte, err error, result any) error {
+	switch {
 	case err != nil && !client.IsCode(err, "MalformedPOSTRequest", "PreconditionFailed", "MethodNotAllowed", "NotImplemented", "RequestIsNotMultiPartContent"):
-		return fmt.Errorf("%s: %w", s.location(), err)
+		return fmt.Errorf("%s: %w", s.location(), s.explainUntrusted(err))
 	case err != nil || json.Unmarshal(body, result) != nil:
-		return fmt.Errorf("the server at %s does not support this command; Holdfast 0.4.0 or later is required", s.store.Address())
+		return fmt.Errorf("the server at %s does not support this command; it must be Holdfast, in the same release as this program or a later one", s.store.Address())
 	}
 	if !s.connected { // written only before concurrent requests start
 		s.connected = true
@@ -194,7 +215,6 @@ func (s *keySession) call(ctx context.Context, method string, query url.Values, 
 // order ensures that an upload completed during the scan is not missed. scan fails if the prefix
 // matches nothing, because a mistyped prefix would otherwise make any key appear to be unused.
 func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*customerkey.UsagePage) error) error {
-	matched := 0
 	for _, listing := range []string{"customer-key-uploads", "customer-key-versions"} {
 		query := url.Values{listing: {""}, "prefix": {s.prefix}}
 		for {
@@ -208,7 +228,7 @@ func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*c
 			if err := visit(&page); err != nil {
 				return err
 			}
-			matched += len(page.Uses) + page.Skipped
+			s.matched = s.matched || len(page.Uses)+page.Skipped > 0
 			if page.NextKey == "" {
 				break
 			}
@@ -216,7 +236,7 @@ func (s *keySession) scan(ctx context.Context, header http.Header, visit func(*c
 			query.Set("id-marker", page.NextID)
 		}
 	}
-	if matched == 0 && s.prefix != "" {
+	if !s.matched && s.prefix != "" {
 		return fmt.Errorf("no object in bucket %s has the prefix %q", printable(s.bucket), s.prefix)
 	}
 	return nil

@@ -25,8 +25,8 @@ func newKeyRegisterCmd() *cobra.Command {
 the name. The server stores only a salted fingerprint of the key. Users who can list the bucket's
 versions can see which of them share a key.
 
-A registration is permanent: the key can be retired, but not renamed or removed. It requires the
-permission s3:ManageCustomerKeys.
+A key cannot be renamed, and its name must not contain the key. It requires the permission
+s3:ManageCustomerKeys.
 
 ` + keyFileHelp,
 		Example: "  holdfast key register s3://vault --name backup-2027 --file my.key",
@@ -42,6 +42,9 @@ permission s3:ManageCustomerKeys.
 		if err != nil {
 			return err
 		}
+		if err := customerkey.CheckNameHidesKey(name, key.ExportHeaders); err != nil && !s.isRegistered(ctx, name) {
+			return fmt.Errorf("--name: %w", err)
+		}
 		header, err := keyHeaders(key, nil)
 		if err != nil {
 			return err
@@ -54,9 +57,10 @@ func newKeyRetireCmd() *cobra.Command {
 	var name string
 	cmd := &cobra.Command{
 		Use:   "retire s3://BUCKET --name NAME",
-		Short: "Permanently stop writes with a registered key",
+		Short: "Stop writes with a registered key",
 		Long: `A retired key still reads existing versions, and they can be rotated to another key. It can no longer
-write to the bucket. This cannot be undone. It requires the permission s3:ManageCustomerKeys.`,
+write to the bucket. Only the root user can undo this. It requires the permission
+s3:ManageCustomerKeys.`,
 		Example: "  holdfast key retire s3://vault --name backup-2026",
 	}
 	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
@@ -66,6 +70,55 @@ write to the bucket. This cannot be undone. It requires the permission s3:Manage
 			return err
 		}
 		return s.changeKeys(ctx, url.Values{"retire-customer-key": {name}}, nil, "Retired "+name+". It still opens its versions until you rotate them.")
+	})
+}
+
+func newKeyReactivateCmd() *cobra.Command {
+	var name string
+	cmd := &cobra.Command{
+		Use:   "reactivate s3://BUCKET --name NAME",
+		Short: "Allow writes with a retired key again",
+		Long: `Undoes "holdfast key retire". Earlier results of "holdfast key usage --file" no longer hold for the key.
+Only the root user of the bucket's account can run this command.`,
+		Example: "  holdfast key reactivate s3://vault --name backup-2026",
+	}
+	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		name, err := parseKeyNameFlag(name)
+		if err != nil {
+			return err
+		}
+		return s.changeKeys(ctx, url.Values{"reactivate-customer-key": {name}}, nil, "Reactivated "+name+".")
+	})
+}
+
+func newKeyRemoveCmd() *cobra.Command {
+	var name string
+	var force bool
+	cmd := &cobra.Command{
+		Use:   "remove s3://BUCKET --name NAME",
+		Short: "Remove a retired, unused key from a bucket",
+		Long: `Frees the name and the slot of a retired key. The server first scans the bucket, and rejects the request
+if a version or an incomplete upload records the name. Versions without a known key are not counted,
+so only "holdfast key usage --file" shows that a key can be destroyed.
+
+A removed key is an unregistered key: the bucket accepts it unless "holdfast key enforce" is on. Only
+the root user of the bucket's account can run this command.`,
+		Example: "  holdfast key remove s3://vault --name backup-2026",
+	}
+	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
+	boolVar(cmd.Flags(), &force, "force", false, "remove the key even if the bucket then accepts it for writes again")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		name, err := parseKeyNameFlag(name)
+		if err != nil {
+			return err
+		}
+		var list customerkey.List
+		body, err := s.store.PostSlow(ctx, s.bucket, "", url.Values{"remove-customer-key": {name}, "force": {strconv.FormatBool(force)}}, nil)
+		if err := s.decodeResponse(body, err, &list); err != nil {
+			return err
+		}
+		return s.printKeyList(&list, "Removed "+name+".")
 	})
 }
 
@@ -101,6 +154,12 @@ func newKeyListCmd() *cobra.Command {
 	})
 }
 
+// isRegistered reports whether the bucket has a key with the given name, without sending the name.
+func (s *keySession) isRegistered(ctx context.Context, name string) bool {
+	var list customerkey.List
+	return s.call(ctx, http.MethodGet, url.Values{"customer-keys": {""}}, nil, &list) == nil && list.Find(name) != nil
+}
+
 func parseKeyNameFlag(name string) (string, error) {
 	if name = strings.TrimSpace(name); name == "" {
 		return "", errors.New("--name is required: specify the name of the key, such as backup-2027")
@@ -126,7 +185,7 @@ func (s *keySession) printKeyList(list *customerkey.List, heading string) error 
 	if heading != "" {
 		fmt.Fprintln(s.out, heading)
 	}
-	if len(list.Keys) == 0 {
+	if len(list.Keys) == 0 && !list.Enforced {
 		_, err := fmt.Fprintf(s.out, "%s has no registered keys, and accepts any key.\n", s.location())
 		return err
 	}

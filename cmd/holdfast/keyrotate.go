@@ -22,6 +22,10 @@ import (
 // and incomplete uploads.
 const maxRotationProblems = 100
 
+// maxRotationPasses limits the passes over a bucket in which clients keep writing with the old key.
+// The last pass only reports the remaining versions.
+const maxRotationPasses = 4
+
 // rotationReport is the result of "holdfast key rotate" and "holdfast key label".
 type rotationReport struct {
 	Rotated     int64 `json:"rotated"`
@@ -52,7 +56,7 @@ func newKeyRotateCmd() *cobra.Command {
 moved, and version IDs, ETags and timestamps stay the same. Replicas follow in the background.
 
 Save the new key safely first: afterward, only that key opens the versions. Switch your clients to
-it before you start, and keep the old key until "holdfast key usage --file" finds no use for it.
+it before you start, and keep the old key until "holdfast key usage --file" exits with status 0.
 
 Versions under retention or legal hold are refused. Incomplete multipart uploads that use the old key
 are listed: complete or abort them, and run the command again.
@@ -91,8 +95,7 @@ func newKeyLabelCmd() *cobra.Command {
 		Use:   "label s3://BUCKET[/PREFIX] --file FILE",
 		Short: "Record a key's name on versions that were written before it was registered",
 		Long: `Records the registered name of a key on every version that the key opens, so that "holdfast key usage"
-and the console can show it. This is a rotation from the key to itself: it requires the same
-permissions as "holdfast key rotate", and versions under retention or legal hold are refused.
+and the console can show it. It requires the same permissions as "holdfast key rotate".
 
 ` + keyFileHelp,
 		Example: "  holdfast key label s3://vault --file my.key",
@@ -107,15 +110,18 @@ permissions as "holdfast key rotate", and versions under retention or legal hold
 	})
 }
 
-// rotation holds the state of one key rotation pass over the versions in a bucket.
+// rotation holds the state of one key rotation of the versions in a bucket.
 type rotation struct {
 	*keySession
 	header    http.Header
 	labelOnly bool // the old and the new key are the same
 	progress  *restoreProgress
+	pass      int  // starts at 1
+	importing bool // an import can add versions at any time
 
 	mu     sync.Mutex
 	report rotationReport
+	repeat bool // the current pass has rotated a version, or found that it was replaced
 }
 
 func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKey) error {
@@ -124,7 +130,6 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 		return err
 	}
 	r := &rotation{keySession: s, header: header, labelOnly: oldKey == newKey, progress: s.newProgress()}
-	r.report.Uploads, r.report.Problems = []rotationProblem{}, []rotationProblem{}
 	err = r.run(ctx)
 	r.progress.finish()
 	if ctx.Err() != nil {
@@ -140,6 +145,8 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 	switch report := &r.report; {
 	case err != nil:
 		return fmt.Errorf("%w; run the command again to continue", err)
+	case r.importing:
+		return errors.New("an unfinished import can add versions with the old key; run the command again after \"holdfast admin import switch\"")
 	case report.Refused > 0, report.UploadCount > 0:
 		return exitIncomplete
 	case report.OtherKey > 0 && report.Rotated+report.AlreadyDone == 0:
@@ -150,10 +157,22 @@ func (s *keySession) rotate(ctx context.Context, oldKey, newKey *seal.CustomerKe
 	return nil
 }
 
-// run lists the versions and rotates their keys concurrently. The first request is always a listing
-// that only Holdfast supports, because another store could mistake a rotation request for an empty
-// upload.
+// run repeats passes until a pass finds nothing that it can rotate. Successful requests do not prove
+// that the rotation is complete, because clients can replace or add versions during a pass.
 func (r *rotation) run(ctx context.Context) error {
+	for r.pass = 1; ; r.pass++ {
+		r.repeat, r.report.Refused, r.report.UploadCount = false, 0, 0
+		r.report.Uploads, r.report.Problems = []rotationProblem{}, []rotationProblem{}
+		if err := r.runPass(ctx); err != nil || !r.repeat {
+			return err
+		}
+	}
+}
+
+// runPass lists the versions and rotates their keys concurrently. The first request is always a
+// listing that only Holdfast supports, because another store could mistake a rotation request for an
+// empty upload.
+func (r *rotation) runPass(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(keyConcurrency)
 	err := r.scan(ctx, r.header, func(page *customerkey.UsagePage) error {
@@ -168,7 +187,10 @@ func (r *rotation) run(ctx context.Context) error {
 				group.Go(func() error { return r.rotateVersion(ctx, u) })
 			}
 		}
-		r.record(func(report *rotationReport) { report.NotSSEC += int64(page.Skipped) })
+		r.importing = r.importing || page.Importing
+		if r.pass == 1 {
+			r.record(func(report *rotationReport) { report.NotSSEC += int64(page.Skipped) })
+		}
 		return ctx.Err()
 	})
 	return cmp.Or(group.Wait(), err)
@@ -178,7 +200,7 @@ func (r *rotation) run(ctx context.Context) error {
 // the report.
 func (r *rotation) needsRotation(u *customerkey.Use, newName string) bool {
 	pending := u.OpensWithSourceKey && (!r.labelOnly || u.KeyName != newName || u.Claimed)
-	if pending && u.UploadID == "" {
+	if pending && u.UploadID == "" && r.pass < maxRotationPasses {
 		return true
 	}
 	r.record(func(report *rotationReport) {
@@ -190,6 +212,9 @@ func (r *rotation) needsRotation(u *customerkey.Use, newName string) bool {
 			}
 		case u.Untested != "":
 			report.addRefusal(u, u.Untested)
+		case pending:
+			report.addRefusal(u, "it still has the old key; if clients keep writing with that key, retire it")
+		case r.pass > 1: // counted in the first pass
 		case u.OpensWithKey:
 			report.AlreadyDone++
 		default:
@@ -205,8 +230,10 @@ func (r *rotation) rotateVersion(ctx context.Context, u *customerkey.Use) error 
 	var response *client.Error
 	switch {
 	case err == nil:
-		r.record(func(report *rotationReport) { report.Rotated++ })
-	case client.IsCode(err, "NoSuchKey", "NoSuchVersion"): // deleted since it was listed
+		r.record(func(report *rotationReport) { report.Rotated, r.repeat = report.Rotated+1, true })
+	case client.IsCode(err, "NoSuchKey", "NoSuchVersion", "MethodNotAllowed"):
+		// The version was deleted or replaced since it was listed. The next pass determines which.
+		r.record(func(*rotationReport) { r.repeat = true })
 	case client.IsCode(err, "AccessDenied", "InvalidRequest", "OperationAborted", "ConditionalRequestConflict") && errors.As(err, &response):
 		r.record(func(report *rotationReport) { report.addRefusal(u, response.Message) })
 	default:

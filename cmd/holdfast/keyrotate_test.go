@@ -194,7 +194,7 @@ func TestInterruptedRotationCanBeRepeated(t *testing.T) {
 	if report.Rotated == 0 || report.AlreadyDone == 0 || report.Rotated+report.AlreadyDone != versions || !report.Finished {
 		t.Errorf("the second run: %+v", report)
 	}
-	f.run(t.Context(), "usage s3://vault --file @old", 0, "opens nothing", "can still write")
+	f.run(t.Context(), "usage s3://vault --file @old", 2, "may still be needed", "can still write")
 }
 
 // Another store could treat a rotation as an empty upload, and its listing must not be read as

@@ -2,14 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 
 	"github.com/spf13/cobra"
 
 	"holdfast/bucket/customerkey"
-	"holdfast/seal"
 )
 
 // exitKeyInUse is the exit status of "key usage --file" if the key may still be needed.
@@ -50,6 +51,13 @@ type keyUsageReport struct {
 	Unknown keyTotals       `json:"unknown"` // no key name was recorded
 	Claimed keyTotals       `json:"claimed"` // included in Keys, under the name that another site reported
 	File    *keyFileUsage   `json:"file,omitempty"`
+
+	rotations rotationTally
+}
+
+// rows returns the rows of the report's table.
+func (r *keyUsageReport) rows() []namedKeyUsage {
+	return append(slices.Clip(r.Keys), namedKeyUsage{"(no known key)", "-", r.Unknown})
 }
 
 // keyFileUsage is the result of trying a key on every version and upload.
@@ -58,62 +66,94 @@ type keyFileUsage struct {
 	CanWrite bool      `json:"canWrite"`       // the bucket still accepts the key for writes
 	Opens    keyTotals `json:"opens"`
 	Untested keyTotals `json:"untested"`
+	keyVerdict
 }
 
 func newKeyUsageCmd() *cobra.Command {
 	var file string
+	var allBuckets, replicasChecked bool
 	cmd := &cobra.Command{
 		Use:   "usage s3://BUCKET[/PREFIX]",
 		Short: "Show how many versions use each SSE-C key",
 		Long: `Counts all versions, including noncurrent ones, and incomplete multipart uploads by the name of their
 key. Versions that were written before their key was registered have no known key.
 
-Before you destroy a key, run this command with --file, for every bucket and on every site. The
-server then tries the key on every version and upload, so the result does not depend on names or on
-registration. The exit status is 0 if nothing needs the key, 2 if something does or might, and 1
-after an error.
+Before you destroy a key, run this command with --file on every site, for every bucket or with
+--all-buckets. The server then tries the key on every version and upload. The exit status is 0 only if
+nothing in the bucket needs the key and nothing that needs it can arrive, which requires that the key
+is retired. Otherwise the status is 2, and the output lists what to do. It is 1 after an error. A
+prefix limits the counts, but the exit status always covers the whole bucket.
 
-It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUploads.
+It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUploads, and with
+--all-buckets also s3:ListAllMyBuckets.
 
 ` + keyFileHelp,
 		Example: `  holdfast key usage s3://vault
-  holdfast key usage s3://vault --file old.key`,
+  holdfast key usage s3://vault --file old.key
+  holdfast key usage --all-buckets --file old.key`,
 	}
 	pathVar(cmd.Flags(), &file, "file", "", "key `file` to try on every version and upload")
-	return withKeySession(cmd, func(ctx context.Context, s *keySession) (err error) {
-		var key *seal.CustomerKey
+	boolVar(cmd.Flags(), &allBuckets, "all-buckets", false, "check every bucket of your account instead of one location")
+	boolVar(cmd.Flags(), &replicasChecked, "replicas-checked", false, "accept rotations that failed to reach a replica, because its site has passed this check or no longer exists")
+	withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		s.replicasChecked = replicasChecked
+		var header http.Header
 		if cmd.Flags().Changed("file") { // an empty path must not turn the check off
-			if key, err = s.loadKey("file", file); err != nil {
+			key, err := s.loadKey("file", file)
+			if err == nil {
+				header, err = keyHeaders(key, nil)
+			}
+			if err != nil {
 				return err
 			}
 		}
-		report, err := s.collectKeyUsage(ctx, key)
-		if err == nil {
-			err = s.printKeyUsage(report, file)
+		if allBuckets {
+			return s.reportAllBuckets(ctx, header, file)
 		}
-		if err == nil && key != nil && (!report.File.Opens.isZero() || !report.File.Untested.isZero()) {
-			return exitKeyInUse
-		}
-		return err
+		return s.reportKeyUsage(ctx, header, file)
 	})
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if allBuckets && len(args) > 0 {
+			return errors.New("specify either a bucket or --all-buckets")
+		} else if allBuckets {
+			return nil
+		}
+		return cobra.ExactArgs(1)(cmd, args)
+	}
+	return cmd
 }
 
-func (s *keySession) collectKeyUsage(ctx context.Context, key *seal.CustomerKey) (*keyUsageReport, error) {
-	header, err := keyHeaders(key, nil)
-	if err != nil {
-		return nil, err
+// reportKeyUsage reports on the session's location. header holds the key in file, or is nil without
+// --file.
+func (s *keySession) reportKeyUsage(ctx context.Context, header http.Header, file string) error {
+	scan := s.checkKey
+	if header == nil {
+		scan = s.collectKeyUsage
 	}
+	report, err := scan(ctx, header)
+	if err == nil {
+		err = s.printKeyUsage(report, file)
+	}
+	if err != nil || header == nil {
+		return err
+	}
+	return report.File.exitStatus()
+}
+
+// collectKeyUsage scans the session's location, and tries the key in header unless header is nil.
+func (s *keySession) collectKeyUsage(ctx context.Context, header http.Header) (*keyUsageReport, error) {
 	report, file, byName := &keyUsageReport{}, &keyFileUsage{}, map[string]keyTotals{}
 	var registry customerkey.List
 	progress, scanned := s.newProgress(), 0
 	defer progress.finish()
-	err = s.scan(ctx, header, func(page *customerkey.UsagePage) error {
+	err := s.scan(ctx, header, func(page *customerkey.UsagePage) error {
 		registry, file.Name = page.Registry, page.KeyName
 		for i := range page.Uses {
 			u := &page.Uses[i]
 			totals := byName[u.KeyName]
 			totals.add(u)
 			byName[u.KeyName] = totals
+			report.rotations.add(u)
 			if u.Claimed {
 				report.Claimed.add(u)
 			}
@@ -128,7 +168,7 @@ func (s *keySession) collectKeyUsage(ctx context.Context, key *seal.CustomerKey)
 		return nil
 	})
 	report.Unknown, report.Keys = byName[""], usageRows(&registry, byName)
-	if key != nil {
+	if header != nil {
 		file.CanWrite = registry.CheckWrite(file.Name) == nil
 		report.File = file
 	}
@@ -159,7 +199,7 @@ func (s *keySession) printKeyUsage(report *keyUsageReport, file string) error {
 		return s.printJSON(report)
 	}
 	t := newTable("KEY", "STATE", ">VERSIONS", ">SIZE", ">UPLOADS")
-	for _, row := range append(slices.Clip(report.Keys), namedKeyUsage{"(no known key)", "-", report.Unknown}) {
+	for _, row := range report.rows() {
 		t.addRow(row.Name, row.State, formatCount(row.Versions), formatBytes(row.Bytes), formatCount(row.Uploads))
 	}
 	if err := t.write(s.out); err != nil {
@@ -189,15 +229,10 @@ func (s *keySession) printKeyFileUsage(usage *keyFileUsage, file string) {
 	switch {
 	case !usage.Opens.isZero():
 		fmt.Fprintf(s.out, "Keep this key: %s opens %s in %s.\n", subject, usage.Opens, s.location())
-	case !usage.Untested.isZero():
-		fmt.Fprintf(s.out, "Keep this key: %s may still be needed in %s.\n", subject, s.location())
+	case len(usage.Blockers) > 0:
+		fmt.Fprintf(s.out, "Keep this key: %s may still be needed.\n", subject)
 	default:
-		fmt.Fprintf(s.out, "%s opens nothing in %s. Other buckets and sites were not checked.\n", subject, s.location())
-		if usage.CanWrite {
-			fmt.Fprintln(s.out, "Clients can still write with this key. To prevent that, register and retire it, and then check again.")
-		}
+		fmt.Fprintf(s.out, "%s opens nothing in %s. Other buckets and sites were not checked.\n", subject, s.at(s.bucket, "").location())
 	}
-	if !usage.Untested.isZero() {
-		fmt.Fprintf(s.out, "The key could not be tried on %s, which are corrupt or have not been imported yet.\n", usage.Untested)
-	}
+	s.printVerdict(&usage.keyVerdict)
 }

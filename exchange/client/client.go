@@ -72,7 +72,7 @@ func IsCode(err error, codes ...string) bool {
 type Client struct {
 	base          *url.URL
 	transport     http.RoundTripper
-	slowTransport http.RoundTripper // used by completeUpload
+	slowTransport http.RoundTripper // used by PostSlow
 	credentials   sigv4.Credentials
 	region        string
 }
@@ -232,9 +232,9 @@ func responseError(res *http.Response) error {
 	return e
 }
 
-// completeUpload sends a CompleteMultipartUpload request with an extended timeout, because large
-// uploads can take minutes to complete.
-func (c *Client) completeUpload(ctx context.Context, bucket, key string, query url.Values, body []byte) ([]byte, error) {
+// PostSlow is like DoDocument for a POST request that can take minutes, such as the completion of a
+// large upload.
+func (c *Client) PostSlow(ctx context.Context, bucket, key string, query url.Values, body []byte) ([]byte, error) {
 	slow := *c
 	slow.transport = c.slowTransport
 	return slow.doDocumentWithTimeout(ctx, completeUploadTimeout, http.MethodPost, bucket, key, query, body)

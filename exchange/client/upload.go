@@ -57,7 +57,7 @@ func (u *Upload) Complete(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	answer, err := u.client.completeUpload(ctx, u.bucket, u.key, url.Values{"uploadId": {u.id}}, list)
+	answer, err := u.client.PostSlow(ctx, u.bucket, u.key, url.Values{"uploadId": {u.id}}, list)
 	if err != nil {
 		return err
 	}

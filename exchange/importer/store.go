@@ -29,6 +29,18 @@ func (i *Importer) loadJob(ctx context.Context, source string) (*Job, error) {
 	return nil, jobNotFoundError(source)
 }
 
+// UnfinishedBuckets returns the buckets of all imports that have not been switched, including
+// stopped imports. A bucket is created and marked with Setting only when its first pass starts.
+func UnfinishedBuckets(ctx context.Context, metadata documents.Querier) (buckets []string, err error) {
+	jobs, err := documents.Read[Job](ctx, metadata, jobCollection)
+	for n := range jobs {
+		if jobs[n].State != Switched {
+			buckets = append(buckets, jobs[n].Buckets...)
+		}
+	}
+	return buckets, err
+}
+
 func jobNotFoundError(source string) error {
 	return kind.New(kind.NotFound, "No import exists for source %q. Start one with: holdfast admin import start %s", source, plaintext.ShellWord(source, "SOURCE"))
 }

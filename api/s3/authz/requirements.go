@@ -73,7 +73,9 @@ var anonymousDenials = map[string]string{
 	"DeleteBucketOwnershipControls": msgSignInForOwnership,
 	"UpdateObjectEncryption":        msgSignIn,
 	"EnforceCustomerKeys":           msgSignIn,
+	"ReactivateCustomerKey":         msgSignIn,
 	"RegisterCustomerKey":           msgSignIn,
+	"RemoveCustomerKey":             msgSignIn,
 	"RetireCustomerKey":             msgSignIn,
 	"ListCustomerKeys":              msgSignIn,
 	"ListCustomerKeyUploads":        msgSignIn,
@@ -197,6 +199,8 @@ var bucketActions = map[string]string{
 	"DeleteBucket":            policy.DeleteBucket,
 
 	"EnforceCustomerKeys": policy.ManageCustomerKeys, "RegisterCustomerKey": policy.ManageCustomerKeys, "RetireCustomerKey": policy.ManageCustomerKeys,
+	// The handlers also restrict these two operations to the root user.
+	"ReactivateCustomerKey": policy.ManageCustomerKeys, "RemoveCustomerKey": policy.ManageCustomerKeys,
 	"ListCustomerKeys":       policy.GetEncryptionConfiguration,
 	"ListCustomerKeyUploads": policy.ListBucketMultipartUploads, "ListCustomerKeyVersions": policy.ListBucketVersions,
 }
