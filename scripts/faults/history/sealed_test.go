@@ -44,7 +44,10 @@ func TestRotationIsLinearizable(t *testing.T) {
 	slowtest.Integration(t)
 	s, roots := storetest.New(t), x509.NewCertPool()
 	// Slow commits let other requests run between an operation's query and its command.
-	s.Meta.FailCommands(func(*metapb.Command) error { time.Sleep(time.Millisecond); return nil })
+	s.Meta.FailCommands(func(*metapb.Command) error {
+		time.Sleep(time.Millisecond) // simulates the latency of a commit
+		return nil
+	})
 	roots.AddCert(s.HTTP.Certificate())
 	fronts := load.NewFronts(load.ClientConfig{User: storetest.User, Password: storetest.Key, Roots: roots})
 	if _, err := fronts.Add("node", s.HTTP.Listener.Addr().String()); err != nil {
