@@ -70,6 +70,7 @@ func (s *Server) streamTrace(w http.ResponseWriter, r *http.Request, q url.Value
 		Gate: s.gate(), Credentials: s.cfg.Credentials, Writer: w, Request: r,
 		Identity: callerFromContext(r.Context()).identity, Action: routeActions["GET trace"],
 	}
+	filter.Listener = out.Listener()
 	err = s.cfg.Traces.Trace(r.Context(), filter, func(events []operations.TraceEvent) error {
 		lines := make([]any, len(events))
 		for i := range events {

@@ -61,7 +61,7 @@ func (s *Server) streamTrace(out *permissions.Stream, q url.Values) error {
 	if s.cfg.Traces == nil || q.Get("s3") == "false" && q.Get("all") != "true" {
 		return newAPIError(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which traces only S3 calls. Omit --call.")
 	}
-	filter := trace.Filter{Errors: q.Get("err") == "true"}
+	filter := trace.Filter{Errors: q.Get("err") == "true", Listener: out.Listener()}
 	if text := q.Get("threshold"); text != "" {
 		var err error
 		if filter.SlowerThan, err = time.ParseDuration(text); err != nil {

@@ -1,6 +1,7 @@
 package permissions
 
 import (
+	"cmp"
 	"encoding/json"
 	"net/http"
 	"time"
@@ -33,6 +34,15 @@ type Stream struct {
 
 // Started reports whether the response header has been sent.
 func (s *Stream) Started() bool { return s.started }
+
+// Listener returns the name under which the caller's streams are counted, or "" for root. All keys
+// and sessions of a user or role share one name.
+func (s *Stream) Listener() string {
+	if s.Gate.SignedByRoot(s.Identity) {
+		return ""
+	}
+	return cmp.Or(access.From(s.Identity).ARN, s.Identity.AccessKey)
+}
 
 // Send writes and flushes one line for each value. It returns kind.AccessDenied instead if the
 // caller's credentials have expired or no longer allow the action.

@@ -64,7 +64,8 @@ const traceInterval = time.Second
 func (o *Operator) Trace(ctx context.Context, filter trace.Filter, send func([]TraceEvent) error) error {
 	queue, err := o.cfg.Traces.Subscribe(filter)
 	if errors.Is(err, trace.ErrTooManyListeners) {
-		return reject(CodeTooManyTraces, "%d traces are already running; stop one of them", trace.MaxSubscriptions)
+		return reject(CodeTooManyTraces, "too many traces are running; stop one of them. The limits are %d in total, %d for callers other than root, and %d for each of those callers",
+			trace.MaxSubscriptions, trace.MaxAdministratorSubscriptions, trace.MaxListenerSubscriptions)
 	}
 	if err != nil {
 		return kind.Wrap(kind.Unavailable, err, "operations")

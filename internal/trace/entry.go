@@ -139,6 +139,9 @@ type Filter struct {
 	Bucket     string        `json:"bucket,omitempty"`
 	// User has the same meaning as in audit.Filter.
 	User string `json:"user,omitempty"`
+	// Listener identifies the administrator that subscribes, and is empty for root. It selects no
+	// requests, but determines which limits apply to the subscription.
+	Listener string `json:"listener,omitempty"`
 }
 
 func (f *Filter) matches(r *record) bool {

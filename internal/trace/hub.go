@@ -15,6 +15,11 @@ const (
 	// MaxSubscriptions is the maximum number of listeners. Every listener subscribes on all nodes,
 	// so the limit applies to the cluster as a whole.
 	MaxSubscriptions = 16
+	// MaxAdministratorSubscriptions is the limit for all listeners except root, and
+	// MaxListenerSubscriptions is the limit for each of them. An administrator therefore cannot lock
+	// out root or the other administrators.
+	MaxAdministratorSubscriptions = 12
+	MaxListenerSubscriptions      = 8
 	// maxQueued is the maximum number of entries that a subscription buffers for its listener.
 	maxQueued = 4096
 	// gatherDelay is how long Take waits for more entries after the first one. It limits the number
@@ -77,13 +82,27 @@ func (h *Hub) Subscribe(f Filter) (*Subscription, error) {
 	switch {
 	case h.closed:
 		return nil, ErrClosed
-	case len(h.loadSubscriptions()) >= MaxSubscriptions:
+	case !h.hasCapacity(f.Listener):
 		return nil, ErrTooManyListeners
 	}
 	s := &Subscription{hub: h, filter: f, arrived: make(chan struct{}, 1), closed: make(chan struct{})}
 	all := append(slices.Clone(h.loadSubscriptions()), s)
 	h.subscriptions.Store(&all)
 	return s, nil
+}
+
+// hasCapacity reports whether the listener may add a subscription.
+func (h *Hub) hasCapacity(listener string) bool {
+	all, administrators, own := h.loadSubscriptions(), 0, 0
+	for _, s := range all {
+		if s.filter.Listener != "" {
+			administrators++
+		}
+		if s.filter.Listener == listener {
+			own++
+		}
+	}
+	return len(all) < MaxSubscriptions && (listener == "" || administrators < MaxAdministratorSubscriptions && own < MaxListenerSubscriptions)
 }
 
 // Close closes all subscriptions and rejects new ones, so that no listener delays a shutdown.
