@@ -49,7 +49,11 @@ func auditCalls(a Audit) map[string]call {
 			if err := parseTimeRange(q, &f.Since, &f.Until); err != nil {
 				return nil, err
 			}
-			return a.Audit(ctx, f)
+			page, err := a.Audit(ctx, f)
+			if err == nil && !callerFromContext(ctx).root {
+				err = redactAuditLines(page.Lines)
+			}
+			return page, err
 		}},
 	}
 }

@@ -56,7 +56,13 @@ const bucketPageSize = 1000
 
 func bucketAccessCalls(listUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)) map[string]call {
 	return map[string]call{
-		"GET buckets/access": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) { return listUsers(ctx, q.Get("name")) }},
+		"GET buckets/access": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) {
+			users, err := listUsers(ctx, q.Get("name"))
+			if !callerFromContext(ctx).root {
+				redactBucketUsers(&users)
+			}
+			return users, err
+		}},
 	}
 }
 

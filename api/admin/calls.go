@@ -273,18 +273,6 @@ func checkParams(q url.Values, allowed []string) error {
 	return nil
 }
 
-// loggableParams returns the query parameters without the X-Amz-* signature parameters. The result
-// is safe to log, because secrets are sent only in the body.
-func loggableParams(q url.Values) map[string]string {
-	all := map[string]string{}
-	for name, values := range q {
-		if !strings.HasPrefix(name, "X-Amz-") {
-			all[name] = values[0]
-		}
-	}
-	return all
-}
-
 // logCall logs a mutating call with its caller, arguments and result.
 func (s *Server) logCall(r *http.Request, route, user string, q url.Values, result any, err error) {
 	attrs := []slog.Attr{slog.String("call", route), slog.String("user", user), slog.String("peer", r.RemoteAddr)}

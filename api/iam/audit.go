@@ -7,6 +7,7 @@ import (
 	"holdfast/api/auditing"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
+	"holdfast/internal/redact"
 )
 
 // runMutation runs a mutating operation and records it in the audit log and the server log.
@@ -82,6 +83,9 @@ func (c *call) fillAuditEntry(err error) {
 	}
 	for _, name := range auditedParams {
 		if v := c.form.Get(name); v != "" {
+			if name == "Url" {
+				v = redact.URL(v)
+			}
 			if e.Request == nil {
 				e.Request = map[string]string{}
 			}

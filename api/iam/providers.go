@@ -6,6 +6,7 @@ import (
 
 	"holdfast/identity/access"
 	"holdfast/identity/oidc"
+	"holdfast/internal/redact"
 )
 
 const parameterProvider = "OpenIDConnectProviderArn"
@@ -59,7 +60,7 @@ func (c *call) issuerParam() (string, error) {
 func newProviderResource(c *call) (resource, error) {
 	issuer, err := c.issuerParam()
 	if err != nil {
-		issuer = "https://" + c.param("Url")
+		issuer = "https://" + redact.URL(c.param("Url"))
 	}
 	p := access.Provider{Account: c.account, Provider: oidc.Provider{Issuer: issuer}}
 	return resource{arn: p.ARN()}, nil

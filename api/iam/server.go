@@ -21,6 +21,7 @@ import (
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
 	"holdfast/internal/netutil"
+	"holdfast/internal/redact"
 )
 
 // Service names, as they appear in signatures.
@@ -327,6 +328,9 @@ func (c *call) logChange(err error) {
 		v := c.form.Get(name)
 		if name == parameterAccessKeyID && v != "" && err != nil {
 			v, err = auditing.RedactKeyArgument(c.ctx, c.s.cfg.Store.Lookup, v, err)
+		}
+		if name == "Url" {
+			v = redact.URL(v)
 		}
 		if v != "" && len(v) <= 256 {
 			attrs = append(attrs, slog.String(name, v))

@@ -19,6 +19,7 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/redact"
 	"holdfast/server"
 )
 
@@ -70,7 +71,7 @@ func (cli *adminCLI) connect() (*adminClient, error) {
 	for _, text := range splitHosts(cli.endpoints) {
 		u, err := parseEndpoint(text)
 		if err != nil {
-			return nil, fmt.Errorf("--endpoint %s: %w", text, err)
+			return nil, fmt.Errorf("--endpoint %s: %w", redact.URL(text), err)
 		}
 		c.endpoints = append(c.endpoints, u)
 	}
@@ -104,10 +105,8 @@ func parseEndpoint(text string) (*url.URL, error) {
 		text = "https://" + text
 	}
 	u, err := url.Parse(text)
-	switch {
-	case err != nil:
-		return nil, err
-	case u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil:
+	// Do not return err. It contains the address, which may include a password.
+	if err != nil || u.Scheme != "https" && u.Scheme != "http" || u.Host == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.User != nil {
 		return nil, errors.New("invalid endpoint; use https://HOST:PORT")
 	}
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil

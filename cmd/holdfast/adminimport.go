@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -65,6 +66,9 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 		Args:    cobra.ExactArgs(1),
 	}
 	send := cli.withSession(func(ctx context.Context, s *session, args []string) error {
+		if strings.ContainsAny(address, "@?") { // the address is sent in the query, which proxies log
+			return errors.New("--url must not contain a user, password or query; provide credentials with --credentials-file")
+		}
 		keys, err := loadSourceKeys(credentials, ca)
 		if err != nil {
 			return err

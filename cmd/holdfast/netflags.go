@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"holdfast/internal/quantity"
+	"holdfast/internal/redact"
 	"holdfast/node/cache"
 	"holdfast/server"
 )
@@ -55,7 +56,7 @@ func (n *networkFlags) networkConfig() (server.Network, error) {
 	for _, text := range hosts {
 		address, err := withDefaultPort(text, peerPort)
 		if err != nil {
-			errs.add(fmt.Errorf("--join %s: %w", text, err))
+			errs.add(fmt.Errorf("--join %s: %w", redact.URL(text), err))
 			continue
 		}
 		out.Join = append(out.Join, address)

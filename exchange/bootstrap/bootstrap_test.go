@@ -131,17 +131,17 @@ func TestRejectedEntryDoesNotBlockOthers(t *testing.T) {
 // of ignored, and that the messages do not echo invalid values.
 func TestLoadReportsInvalidEntries(t *testing.T) {
 	for text, want := range map[string]string{
-		"buckets:\n  a: {version: true}\n  b: {}\n":                                                     "bucket a: line 2: unknown setting \"version\"",
-		"buckets:\n  a: {quota: much}\n  b: {}\n":                                                       "bucket a: quota",
-		"buckets:\n  a: {encryption: ROT13}\n  b: {}\n":                                                 "bucket a: encryption: line 2: encryption must be AES256",
-		"buckets:\n  a: {expire: {days: 1.5}}\n  b: {}\n":                                               "bucket a: expire: days: line 2: want a non-negative whole number",
-		"buckets:\n  a: {expire: {days: -1}}\n  b: {}\n":                                                "bucket a: expire: days: line 2: want a non-negative whole number",
-		"buckets:\n  b: {}\nusers: [a, b]\n":                                                            "the file: users: line 3",
-		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k}]}\n":                            "user u: access_key and secret_key_file are required",
-		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [hidden]}\n":                                     "user u: access_keys: line 4: want names with values",
-		"buckets:\n  b: {}\npolicies:\n  p: text\n":                                                     "policy p: line 4",
-		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k, secret_key_file: /missing}]}\n": "user u: access key k: secret_key_file: open /missing",
-		`{"buckets": {"a": {"version": true}, "b": {}}, "users": {"u": {}}}`:                            "bucket a: line 1: unknown setting",
+		"buckets:\n  a: {version: true}\n  b: {}\n":                                                            "bucket a: line 2: unknown setting \"version\"",
+		"buckets:\n  a: {quota: much}\n  b: {}\n":                                                              "bucket a: quota",
+		"buckets:\n  a: {encryption: ROT13}\n  b: {}\n":                                                        "bucket a: encryption: line 2: encryption must be AES256",
+		"buckets:\n  a: {expire: {days: 1.5}}\n  b: {}\n":                                                      "bucket a: expire: days: line 2: want a non-negative whole number",
+		"buckets:\n  a: {expire: {days: -1}}\n  b: {}\n":                                                       "bucket a: expire: days: line 2: want a non-negative whole number",
+		"buckets:\n  b: {}\nusers: [a, b]\n":                                                                   "the file: users: line 3",
+		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k}]}\n":                                   "user u: access_key and secret_key_file are required",
+		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [hidden]}\n":                                            "user u: access_keys: line 4: want names with values",
+		"buckets:\n  b: {}\npolicies:\n  p: text\n":                                                            "policy p: line 4",
+		"buckets:\n  b: {}\nusers:\n  u: {access_keys: [{access_key: k, secret_key_file: /missing.secret}]}\n": "user u: access key k: secret_key_file: open /missing.secret",
+		`{"buckets": {"a": {"version": true}, "b": {}}, "users": {"u": {}}}`:                                   "bucket a: line 1: unknown setting",
 		"buckets: {b: {}}\nusers:\n  u: {access_keys: {access_key: k, secret_key_file: SECRET}}\n  w: {access_keys: {access_key: k, secret_key_file: SECRET}}\n": "user w: access key k is also assigned to user u",
 	} {
 		f, err := bootstrap.Load(writeSource(t, text, "secret").Path)

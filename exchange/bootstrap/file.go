@@ -103,6 +103,8 @@ func parseFields(v yamlfile.Value, parsers map[string]func(yamlfile.Value) error
 	for _, e := range entries {
 		parse := parsers[e.Name]
 		switch {
+		case parse == nil && strings.ContainsAny(e.Name, ":= "): // the name includes a value, which may be secret
+			errs = append(errs, fmt.Errorf("line %d: invalid setting; write NAME: VALUE, with a space after the colon", e.Line))
 		case parse == nil:
 			errs = append(errs, fmt.Errorf("line %d: unknown setting %q; valid settings are %s", e.Line, e.Name, strings.Join(slices.Sorted(maps.Keys(parsers)), ", ")))
 		case !e.IsNull():

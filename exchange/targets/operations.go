@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/replicator"
 	"holdfast/internal/kind"
+	"holdfast/internal/redact"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
 )
@@ -54,6 +56,10 @@ func (t *Targets) changeDocument(ctx context.Context, change *metapb.DocumentCha
 func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*Status, error) {
 	if err := target.validate(); err != nil {
 		return nil, err
+	}
+	// validate does not check this, because it must keep accepting stored targets.
+	if u, err := url.Parse(target.URL); err == nil && redact.HasCredentials(u) {
+		return nil, invalidArgument("The target address appears to contain a password. Provide credentials in a file with --target-credentials. If the '@' is part of the path, write it as %%40.")
 	}
 	if err := t.refresh(ctx, 0); err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/internal/netutil"
+	"holdfast/internal/redact"
 )
 
 // maxIssuerLen is the maximum length of an issuer in bytes, as on AWS.
@@ -40,7 +41,7 @@ func ParseIssuer(text string) (string, error) {
 		return "", fmt.Errorf("the issuer has %d characters, but the maximum is %d", len(text), maxIssuerLen)
 	case err != nil || u.Host == "" || u.Opaque != "":
 		return "", errors.New("the issuer is not a valid URL; use a URL such as https://id.example.com/realms/staff")
-	case u.User != nil:
+	case redact.HasCredentials(u):
 		return "", errors.New("the issuer must not contain a user name or password")
 	case u.RawQuery != "" || u.ForceQuery || strings.Contains(text, "#"):
 		return "", errors.New("the issuer must not contain a query or fragment")

@@ -11,6 +11,8 @@ type Access struct {
 	Keys  string `json:"keys"` // key pattern; "*" matches all keys
 	Read  bool   `json:"read,omitempty"`
 	Write bool   `json:"write,omitempty"`
+	// FromBucketPolicy is set if Keys is taken from the bucket policy, and may therefore be secret.
+	FromBucketPolicy bool `json:"-"`
 }
 
 // ListAccess returns a principal's permissions in a bucket. For each resource pattern in an Allow
@@ -29,20 +31,23 @@ func ListAccess(r *Request, p *Policies, bucket string) []Access {
 	bucketWide := try("*", "x")
 	all := []Access{bucketWide}
 	e := newEnv(r)
-	policies := slices.Clone(p.Identity)
-	if p.Bucket != nil {
-		policies = append(policies, p.Bucket)
+	addPatterns := func(policies []*Policy, fromBucketPolicy bool) {
+		for candidate := range allowedPatterns(policies) {
+			key := candidate.exampleKey(&e)
+			if matches, _ := candidate.matches(&e, bucket+"/"+key); !matches {
+				continue
+			}
+			a := try(candidate.keyPattern(&e), key)
+			more := a.Read && !bucketWide.Read || a.Write && !bucketWide.Write
+			if more && !slices.ContainsFunc(all, func(b Access) bool { return b.Keys == a.Keys && b.Read == a.Read && b.Write == a.Write }) {
+				a.FromBucketPolicy = fromBucketPolicy && a.Keys != "*"
+				all = append(all, a)
+			}
+		}
 	}
-	for candidate := range allowedPatterns(policies) {
-		key := candidate.exampleKey(&e)
-		if matches, _ := candidate.matches(&e, bucket+"/"+key); !matches {
-			continue
-		}
-		a := try(candidate.keyPattern(&e), key)
-		more := a.Read && !bucketWide.Read || a.Write && !bucketWide.Write
-		if more && !slices.Contains(all, a) {
-			all = append(all, a)
-		}
+	addPatterns(p.Identity, false)
+	if p.Bucket != nil {
+		addPatterns([]*Policy{p.Bucket}, true)
 	}
 	return slices.DeleteFunc(all, func(a Access) bool { return !a.Read && !a.Write })
 }

@@ -14,6 +14,7 @@ import (
 	"unicode"
 
 	"holdfast/internal/plaintext"
+	"holdfast/internal/redact"
 )
 
 // MaxSize is the maximum file size in bytes that Read accepts. It is far larger than any real
@@ -112,7 +113,7 @@ func read(path string, forbidden fs.FileMode) ([]byte, error) {
 func readBytes(path string, forbidden fs.FileMode) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, err
+		return nil, redact.OpenError(err)
 	}
 	defer func() { _ = f.Close() }()
 	info, err := f.Stat() // Stat the open file, so that it cannot be swapped after the check.

@@ -1,4 +1,5 @@
-// Package redact removes the secrets of presigned URLs from text before it is logged.
+// Package redact removes secrets from text before it is logged: the signatures of presigned URLs,
+// passwords in addresses, and secrets that were entered in place of a file name.
 //
 // If a client double-encodes a presigned URL, the query ends up in the object key or in the value
 // of another parameter. From there it reaches URIs, resource names and error messages. This package
@@ -14,14 +15,14 @@ import (
 // placeholder replaces a secret value.
 const placeholder = "REDACTED"
 
-// Text returns s with the value of every secret parameter replaced by REDACTED. The rest of s is
-// unchanged. Parameter names are matched without regard to case, after decoding %XX and \u00XX
-// escapes repeatedly. Text takes time linear in len(s).
+// Text returns s with the credentials of every URL and the value of every secret parameter replaced
+// by REDACTED. The rest of s is unchanged. Parameter names are matched without regard to case, after
+// decoding %XX and \u00XX escapes repeatedly. Text takes time linear in len(s).
 //
 // An encoded separator does not end a value, because it cannot be distinguished from a part of the
 // value. Everything up to the next literal separator is removed.
 func Text(s string) string {
-	if !strings.ContainsAny(s, `=%\`) {
+	if s = redactUserInfo(s); !strings.ContainsAny(s, `=%\`) {
 		return s
 	}
 	var out strings.Builder
@@ -100,7 +101,8 @@ func endsWithSecretName(text []byte) bool {
 	// "signature=1" could also be part of an object key. A name with an invalid escape sequence
 	// cannot be identified, so its value is treated as a secret.
 	inQuery := start > 0 && strings.IndexByte(`?&;," `, text[start-1]) >= 0
-	return inQuery && (string(name) == "signature" || bytes.HasPrefix(name, []byte("%")))
+	isKeyName := bytes.HasSuffix(name, []byte("-customer-key")) // the client may have sent the key as its name
+	return inQuery && (string(name) == "signature" || isKeyName || bytes.HasPrefix(name, []byte("%")))
 }
 
 func isNameByte(c byte) bool {

@@ -65,8 +65,15 @@ func Parse(text []byte) (Value, error) {
 	return Value{&first}, nil
 }
 
-// trimErrorPrefix removes the "yaml: " prefix from a parser error.
-func trimErrorPrefix(err error) error { return errors.New(strings.TrimPrefix(err.Error(), "yaml: ")) }
+// trimErrorPrefix removes the "yaml: " prefix from a parser error. It also omits the name of an
+// unknown anchor, which may be a password that starts with "*".
+func trimErrorPrefix(err error) error {
+	text := strings.TrimPrefix(err.Error(), "yaml: ")
+	if before, _, found := strings.Cut(text, "unknown anchor"); found {
+		text = before + `unknown anchor; put values that start with "*" in quotes`
+	}
+	return errors.New(text)
+}
 
 // validateNode rejects recursive aliases, duplicate keys, and documents with too many values. It
 // decrements *remaining for each value that it visits.

@@ -51,9 +51,9 @@ const (
 
 func (c *Config) validate() error {
 	c.Address = strings.TrimSpace(c.Address)
-	// An address that contains "@" may include a password, so keep it out of the error message.
-	if c.Address != "" && !strings.Contains(c.Address, "://") && !strings.Contains(c.Address, "@") {
-		return fmt.Errorf("vault: --vault-address %q has no scheme; use https://%s", c.Address, c.Address)
+	// The address may include a password or be a token, so keep it out of the error messages.
+	if c.Address != "" && !strings.Contains(c.Address, "://") {
+		return errors.New("vault: --vault-address has no scheme; use https://HOST:PORT")
 	}
 	u, err := url.Parse(c.Address)
 	switch {

@@ -57,7 +57,7 @@ func TestConfigErrorMessages(t *testing.T) {
 	writeFile(t, empty, "\r\n")
 	writeFile(t, two, "t-canary t-canary")
 	for want, edit := range map[string]func(*vault.Config){
-		"use https://vault.example:8200":     func(c *vault.Config) { c.Address = "vault.example:8200" },
+		"has no scheme":                      func(c *vault.Config) { c.Address = "vault.example:8200" },
 		empty + " is empty":                  func(c *vault.Config) { c.TokenFile = empty },
 		two + " must not contain whitespace": func(c *vault.Config) { c.SecretIDFile = two },
 	} {

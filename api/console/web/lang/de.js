@@ -220,6 +220,7 @@ export const texts = {
   '{1} is too large to be a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.': '{1} ist zu groß für einen Schlüssel. Eine Schlüsseldatei hat 32 Bytes oder deren Text in Base64 oder Hex.', '{1} does not contain a key. A key file must contain 32 bytes, either raw or encoded as base64 or hex.': '{1} enthält keinen Schlüssel. Eine Schlüsseldatei hat 32 Bytes oder deren Text in Base64 oder Hex.',
   '{1} is ambiguous: its line endings (CR or CRLF) or surrounding spaces may belong to the key or may have been added when it was saved. Restore the exact 32 bytes, or save the key in base64.': '{1} ist mehrdeutig: Die Zeilenenden (CR oder CRLF) oder umgebenden Leerzeichen können zum Schlüssel gehören oder beim Speichern hinzugekommen sein. Stellen Sie die genauen 32 Bytes wieder her, oder speichern Sie den Schlüssel in Base64.',
   '{1} is ambiguous: its groups of hex digits may be byte-swapped or belong to different keys. Save the 64 digits on one line.': '{1} ist mehrdeutig: Die Gruppen von Hex-Ziffern können vertauschte Bytes enthalten oder zu verschiedenen Schlüsseln gehören. Speichern Sie die 64 Ziffern in einer Zeile.',
+  'Some objects (only root can see which)': 'Einige Objekte (nur root sieht, welche)',
   'The key in {1} does not match its MD5 digest.': 'Der Schlüssel in {1} passt nicht zu seiner MD5-Prüfsumme.',
 
   // Bucket settings

@@ -8,7 +8,7 @@ import { useLoad } from '../ui/load.js';
 import { Badge, Button, Crumbs, Empty, Failure, Head, Loading, Name, Note } from '../ui/components.js';
 
 /**
- * keys is a pattern, where "*" matches all objects.
+ * keys is a pattern, where "*" matches all objects. It is "REDACTED" if only root may see it.
  * @typedef {{keys: string, read?: boolean, write?: boolean}} Access
  */
 /**
@@ -28,7 +28,7 @@ export const AccessButton = ({ bucket }) => useAdminRoutes()('GET buckets/access
 const right = (a) => (a.read ? (a.write ? t`Read and write` : t`Read`) : t`Write`);
 
 /** @param {{list: Access[]}} props */
-const AccessList = ({ list }) => html`<ul class="plain-list">${list.map((a) => html`<li><${Badge} kind=${a.write ? 'warn' : ''}>${right(a)}</${Badge}> ${a.keys === '*' ? t`All objects` : html`<code><bdi>${a.keys}</bdi></code>`}</li>`)}</ul>`;
+const AccessList = ({ list }) => html`<ul class="plain-list">${list.map((a) => html`<li><${Badge} kind=${a.write ? 'warn' : ''}>${right(a)}</${Badge}> ${a.keys === '*' ? t`All objects` : a.keys === 'REDACTED' ? t`Some objects (only root can see which)` : html`<code><bdi>${a.keys}</bdi></code>`}</li>`)}</ul>`;
 
 /** @param {{session: import('../api/sign.js').Session, parts: string[]}} props */
 export function BucketAccess({ session, parts }) {
