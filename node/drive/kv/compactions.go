@@ -155,6 +155,7 @@ func (c *Compactions) Warningf(format string, args ...any) {
 func (c *Compactions) Errorf(format string, args ...any) {
 	c.Logger.Errorf(format, args...)
 	if format == logFormatFlushFailed && (c.isClosing() || c.db.isOffline()) {
+		c.ballast.abandonFlush()
 		runtime.Goexit()
 	}
 }

@@ -97,6 +97,16 @@ func (b *Ballast) cancelFlush(n int64) {
 	_ = b.reserve(b.keep) // on failure, the periodic call to refill tries again
 }
 
+// abandonFlush ends the loan of a flush that will never finish. Every queued write to the drive
+// would otherwise wait loanTimeout for it, and the drive could not be reopened until then.
+func (b *Ballast) abandonFlush() {
+	if b != nil {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		b.loan.flushed, b.loan.lentAt = nil, time.Time{}
+	}
+}
+
 // lendToFinalFlush releases the space reserved for the memtable, so that Badger can flush the
 // memtable when the database is closed.
 func (b *Ballast) lendToFinalFlush(isFlushed func() bool) {

@@ -116,3 +116,19 @@ func TestWritesDoNotTakeLentSpace(t *testing.T) {
 		}
 	})
 }
+
+func TestAbandonedFlushDoesNotDelayWrites(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		b := newBallast(t, ballastConfig(t.TempDir()))
+		must(t, b.lendToFlush(1<<20, 0, func() bool { return false }))
+		c := NewCompactions(nopLogger{}, nil, b)
+		close(c.closing)
+		go c.Errorf(logFormatFlushFailed, os.ErrInvalid)
+		synctest.Wait()
+		start := time.Now()
+		if b.startWrite(ballastPieces * b.piece); time.Since(start) > 0 {
+			t.Errorf("a write waited %s for the flush", time.Since(start))
+		}
+	})
+}
