@@ -38,7 +38,13 @@ func IsTemporary(err error) bool {
 	return mentionsErrno(err.Error(), temporary) && !mentionsDeviceError(err.Error())
 }
 
-func (d *Drive) fail(err error) error {
+// indexError returns the error for an operation that could not access the shard index. A damaged
+// block fails only that operation, because the database has already reported it for repair. The
+// result is never kind.Corrupt, which would describe the shard. Other errors take the drive offline.
+func (d *Drive) indexError(err error) error {
+	if SuggestsDamage(err) {
+		return kind.New(kind.Unavailable, "drive %s: cannot read the shard index: %v", d.ID(), err)
+	}
 	d.Fail(err)
 	return d.classifyError(err)
 }

@@ -57,7 +57,7 @@ func (d *Drive) entriesByPosition(shards []node.Shard) ([]index.Entry, error) {
 	for _, s := range shards {
 		e, ok, err := d.index.Get(s)
 		if err != nil {
-			return nil, d.fail(err)
+			return nil, d.indexError(err)
 		}
 		if ok && total+e.Length <= maxPrefetchBytes {
 			entries, total = append(entries, e), total+e.Length

@@ -5,12 +5,14 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"sync"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
 	"github.com/dgraph-io/badger/v4"
 
+	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
 	"holdfast/node/drive/kv"
@@ -83,5 +85,42 @@ func TestOnlyPersistentReadErrorIsDamage(t *testing.T) {
 				t.Errorf("%s: IsDamage(%v) = %t", name, err, !c.want)
 			}
 		})
+	}
+}
+
+func TestDamagedIndexBlockFailsOnlyItsShards(t *testing.T) {
+	t.Parallel()
+	const shards, writers = 2000, 8
+	cfg := testConfig(vfstest.MemoryDir(t))
+	d := open(t, cfg)
+	var writing sync.WaitGroup
+	for w := range writers {
+		writing.Go(func() {
+			for n := w; n < shards; n += writers {
+				s := testSpec(n+1, 4096, 100)
+				put(t, d, s, content(s, 1))
+			}
+		})
+	}
+	writing.Wait()
+	closeDrive(t, d)
+	tables, _ := filepath.Glob(filepath.Join(cfg.Path, badgerName, "*.sst"))
+	info, err := os.Stat(tables[0])
+	check(t, err)
+	flipFileByte(t, tables[0], info.Size()/2)
+
+	cfg.CheckDispensable, cfg.Suspect = nil, errBadSector
+	d = open(t, cfg)
+	defer d.Close()
+	failed := 0
+	for n := range shards {
+		if _, err := tryRead(d, testSpec(n+1, 4096, 100)); kind.Is(err, kind.Unavailable) {
+			failed++
+		} else {
+			check(t, err)
+		}
+	}
+	if failed == 0 || failed > shards/10 || d.Failed() != nil {
+		t.Errorf("%d of %d shards are unreadable; drive failure: %v", failed, shards, d.Failed())
 	}
 }

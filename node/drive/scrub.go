@@ -58,7 +58,7 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	defer s.mu.Unlock()
 	pass, err := d.index.Pass()
 	if err != nil {
-		return node.ScrubStep{}, d.fail(err)
+		return node.ScrubStep{}, d.indexError(err)
 	}
 	age, want := time.Since(pass.Started), req.Pass
 	if want == 0 {
@@ -120,7 +120,7 @@ func (d *Drive) failUnlessFull(err error) error {
 	if isOutOfSpace(err) {
 		return kind.Wrap(kind.Full, err, "drive %s is full", d.ID())
 	}
-	return d.fail(err)
+	return d.indexError(err)
 }
 
 func (d *Drive) shardLogEnd() log.Pos {
@@ -241,7 +241,7 @@ func (v *stepVerifier) recordResult(op index.Op, sum *sketch.Sketch, verifyErr e
 	}
 	e, exists, err := v.d.index.Get(s)
 	if err != nil {
-		return v.d.fail(err)
+		return v.d.indexError(err)
 	}
 	if exists && e.Location == op.Pos {
 		v.corrupt = append(v.corrupt, s)
@@ -264,7 +264,7 @@ func (d *Drive) Digests(ctx context.Context, pass uint64, shards []node.Shard) (
 	defer d.endOp()
 	latest, err := d.index.Pass()
 	if err != nil {
-		return nil, d.fail(err)
+		return nil, d.indexError(err)
 	}
 	results := make([]node.ShardDigest, len(shards))
 	for i, s := range shards {
@@ -273,14 +273,14 @@ func (d *Drive) Digests(ctx context.Context, pass uint64, shards []node.Shard) (
 		}
 		e, exists, err := d.index.Get(s)
 		if err != nil {
-			return nil, d.fail(err)
+			return nil, d.indexError(err)
 		}
 		if !exists {
 			continue
 		}
 		digest, err := d.index.Digest(s)
 		if err != nil {
-			return nil, d.fail(err)
+			return nil, d.indexError(err)
 		}
 		results[i].Spec = e.Spec
 		switch {

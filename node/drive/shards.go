@@ -214,7 +214,7 @@ func (d *Drive) withEntry(ctx context.Context, s node.Shard, read func(index.Ent
 		}
 		e, ok, err := d.index.Get(s)
 		if err != nil {
-			return d.fail(err)
+			return d.indexError(err)
 		}
 		if !ok {
 			wait.Signal(d.unread.demand)
@@ -247,7 +247,7 @@ func (d *Drive) Stat(_ context.Context, s node.Shard) (node.Spec, error) {
 	defer d.endOp()
 	e, ok, err := d.index.Get(s)
 	if err != nil {
-		return node.Spec{}, d.fail(err)
+		return node.Spec{}, d.indexError(err)
 	}
 	if !ok {
 		wait.Signal(d.unread.demand)
@@ -295,7 +295,7 @@ func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
 	for _, s := range shards {
 		_, ok, err := d.index.Get(s)
 		if err != nil {
-			return d.fail(err)
+			return d.indexError(err)
 		}
 		if ok {
 			existing = append(existing, s)
@@ -365,7 +365,7 @@ func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.S
 		if ctx.Err() != nil {
 			return nil, kind.Wrap(kind.Canceled, err, "drive: list shards")
 		}
-		return nil, d.fail(err)
+		return nil, d.indexError(err)
 	}
 	specs := make([]node.Spec, len(entries))
 	for i, e := range entries {
