@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/meta/replica"
 )
 
 const (
@@ -27,7 +28,8 @@ func planRetention(all []generation, now time.Time) (obsolete, permanent []gener
 		}
 		shrank := !slices.ContainsFunc(all[:i], func(newer generation) bool { return newer.Size >= g.Size/2 })
 		switch {
-		case next.Index < g.Index, next.Term < g.Term, next.Index == g.Index && next.Size < g.Size/2:
+		case next.Index < g.Index, next.Term < g.Term, next.Index-g.Index > replica.RollbackIndexJump/2,
+			next.Index == g.Index && next.Size < g.Size/2:
 			permanent = append(permanent, g)
 		case i < keptGenerations, len(newerDrives) < max(1, len(g.inUse)):
 		case !shrank || now.Sub(g.Time) >= shrinkRetention:
