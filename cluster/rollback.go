@@ -15,8 +15,13 @@ const RollbackGracePeriod = 7 * 24 * time.Hour
 // rollbackCollection holds one document with the time of the last rollback.
 const rollbackCollection = "rollback"
 
-// RecordRollback records that metadata groups are being reset to an earlier state.
-func RecordRollback(ctx context.Context, m documents.Applier, now time.Time) error {
+// RecordRollback records that metadata groups are being reset to an earlier state. It does nothing if
+// a rollback has been recorded at or after the index unlessSince of the system group.
+func RecordRollback(ctx context.Context, m documents.Group, now time.Time, unlessSince uint64) error {
+	docs, _, err := documents.List(ctx, m, rollbackCollection, 0)
+	if err != nil || len(docs) > 0 && docs[0].Revision >= unlessSince {
+		return err
+	}
 	return documents.Put(ctx, m, rollbackCollection, "last", now)
 }
 

@@ -31,7 +31,6 @@ func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() [
 	scheme := func() erasure.Scheme { return s.currentView().Scheme }
 	s.opener.Start(reopen.Config{
 		Drives: s, Groups: s.host, GroupStatus: groupStatus, DriveStatuses: dataDrives, Scheme: scheme, Serve: serve, Logger: s.cfg.Logger,
-		IsLost: func(d id.Drive) bool { return isDriveLost(s.currentView(), d) },
 	})
 	for _, path := range s.latePaths {
 		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context, suspect error) (*drive.Drive, error) {
@@ -106,9 +105,11 @@ func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config,
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
+	handle := replicaHandle(d)
+	handle.GroupStatus = s.opener.GroupStatus
 	if !wantID.IsZero() && d.ID() != wantID {
 		err = fmt.Errorf("%s now contains drive %s, expected %s", path, d.ID(), wantID)
-	} else if err = s.host.AddDrive(ctx, replicaHandle(d)); vfs.IsFull(err) {
+	} else if err = s.host.AddDrive(ctx, handle); vfs.IsFull(err) {
 		err = kind.Wrap(kind.Full, err, "open %s", path)
 	}
 	if err != nil {

@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"errors"
+	"math"
 	"strings"
 	"testing"
 	"time"
@@ -88,7 +89,7 @@ func TestRollbackSuspendsDeletion(t *testing.T) {
 	w.put(metapb.Versioning_ENABLED, "k", "v1", 200*time.Hour, false)
 	w.put(metapb.Versioning_ENABLED, "k", "v2", 100*time.Hour, false)
 	for i, want := range []string{"k/v2 k/v1", "k/v2"} {
-		if err := cluster.RecordRollback(t.Context(), w, w.now.Add(-time.Duration(i)*cluster.RollbackGracePeriod)); err != nil {
+		if err := cluster.RecordRollback(t.Context(), w, w.now.Add(-time.Duration(i)*cluster.RollbackGracePeriod), math.MaxUint64); err != nil {
 			t.Fatal(err)
 		}
 		err := (&groupScan{Runner: w.runner(nil), group: oneGroup}).scanIfDue(t.Context())

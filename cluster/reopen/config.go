@@ -36,8 +36,6 @@ type Config struct {
 	Groups Groups
 	// GroupStatus returns the status of the groups and their replicas on all nodes that respond.
 	GroupStatus func(context.Context) replica.Status
-	// IsLost reports whether a drive has been marked as lost.
-	IsLost func(id.Drive) bool
 	// DriveStatuses returns the status of every drive in the cluster, as seen by this node. Lost
 	// drives are excluded.
 	DriveStatuses func() []node.Status

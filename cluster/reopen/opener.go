@@ -124,7 +124,7 @@ func (o *Opener) runTask(t *recoveryTask) {
 	defer close(t.done)
 	for again := true; again; {
 		if t.err = o.restore(o.ctx, t); t.err != nil && o.ctx.Err() == nil {
-			o.cfg.Logger.Error("drive repair failed; check the drive and restart the server", "drive", t.drive, "error", t.err)
+			o.cfg.Logger.Error("drive repair failed, and will not be retried; see `holdfast admin status`", "drive", t.drive, "error", t.err)
 		}
 		o.mu.Lock()
 		if again = t.rerun && t.err == nil && !o.stopped; !again {

@@ -39,7 +39,6 @@ type testNode struct {
 	onRemovalCheck func()             // called on each call to CheckRemovable
 	onReopen       func(*drive.Drive) // called at the end of each Reopen
 	groups         replica.Status
-	lost           bool // whether the drive is marked as lost
 	mu             sync.Mutex
 	current        *drive.Drive
 }
@@ -74,8 +73,8 @@ func (n *testNode) start() {
 	n.opener.Start(Config{
 		Scheme: func() erasure.Scheme { return erasure.Scheme{K: 1} },
 		Drives: n, Groups: n, DriveStatuses: func() []node.Status { return append(slices.Clone(n.others), n.current.Status()) },
-		GroupStatus: func(context.Context) replica.Status { return n.groups }, IsLost: func(id.Drive) bool { return n.lost },
-		Serve: func(d *drive.Drive) { n.served <- d }, Logger: slog.New(slog.DiscardHandler),
+		GroupStatus: func(context.Context) replica.Status { return n.groups },
+		Serve:       func(d *drive.Drive) { n.served <- d }, Logger: slog.New(slog.DiscardHandler),
 	})
 }
 

@@ -17,6 +17,8 @@ const (
 	proofTimeout = 3 * time.Second
 	// statusTimeout limits one query for the status of the groups.
 	statusTimeout = 10 * time.Second
+	// firstLogIndex is the index of the first entry in a Raft log that has never been truncated.
+	firstLogIndex = 2
 )
 
 // CheckDispensable decides whether a drive may set aside a damaged database or Raft log. It
@@ -28,7 +30,7 @@ func (o *Opener) CheckDispensable(ctx context.Context, damage drive.Damage) erro
 		coverage, _ = replica.ReadLogCoverage(damage.ReplayLog) // an unreadable log covers nothing
 	}
 	for deadline := time.Now().Add(proofTimeout); ; {
-		status := o.groupStatus(ctx)
+		status := o.GroupStatus(ctx)
 		var err error
 		for group := uint32(0); group <= meta.DefaultGroups && err == nil; group++ {
 			err = status.CheckDispensable(group, damage.Drive, coverage)
@@ -42,13 +44,16 @@ func (o *Opener) CheckDispensable(ctx context.Context, damage drive.Damage) erro
 // checkSoleVoters returns an error if an online drive is the only voter of a group, and
 // CheckDispensable would not permit its repair. Closing the drive would then only cause an outage.
 func (o *Opener) checkSoleVoters(ctx context.Context, t *recoveryTask) error {
-	status := o.groupStatus(ctx)
+	status := o.GroupStatus(ctx)
 	for _, g := range status.Groups {
 		for _, r := range g.Replicas {
 			if r.Drive != t.drive || len(r.Voters) != 1 || r.Voters[0] != t.drive {
 				continue
 			}
 			coverage := replica.LogCoverage{g.Group: r.First - 1}
+			if r.First <= firstLogIndex {
+				coverage[g.Group] = 0
+			}
 			if errors.Is(t.cause, drive.ErrRaftLog) {
 				coverage = nil
 			}
@@ -60,8 +65,8 @@ func (o *Opener) checkSoleVoters(ctx context.Context, t *recoveryTask) error {
 	return nil
 }
 
-// groupStatus returns the status of the groups on all nodes. It is empty before Start.
-func (o *Opener) groupStatus(ctx context.Context) replica.Status {
+// GroupStatus returns the status of the groups on all nodes. It is empty before Start.
+func (o *Opener) GroupStatus(ctx context.Context) replica.Status {
 	o.mu.Lock()
 	status := o.cfg.GroupStatus
 	o.mu.Unlock()

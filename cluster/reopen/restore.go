@@ -34,10 +34,6 @@ const (
 	maxSlotHoldTime = 2 * time.Minute
 )
 
-// errAbandoned is the reason why a drive is not reopened after a forced quorum recovery. Its
-// replicas could form a second quorum with those of other abandoned drives.
-var errAbandoned = errors.New("the drive was declared lost and the cluster was revived; erase the drive before you use it again")
-
 // restore returns a damaged or offline drive to service. It retries until it succeeds or encounters
 // a permanent error.
 func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
@@ -115,9 +111,7 @@ func (o *Opener) findDamage(ctx context.Context, t *recoveryTask, d *drive.Drive
 func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Drive) (retryAfter time.Duration, err error) {
 	poll := readinessPollInterval/2 + rand.N(readinessPollInterval)
 	if old.Failed() != nil {
-		if err := o.checkUsable(ctx, t, old); errors.Is(err, errAbandoned) {
-			return 0, err
-		} else if err != nil {
+		if err := checkUsable(ctx, old); err != nil {
 			return poll, err
 		}
 	} else {
@@ -151,20 +145,14 @@ func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Driv
 
 // checkUsable waits until an offline drive has free space, and returns nil if it can be reopened.
 // The drive stays open until then, because closing it writes to the disk.
-func (o *Opener) checkUsable(ctx context.Context, t *recoveryTask, old *drive.Drive) error {
+func checkUsable(ctx context.Context, old *drive.Drive) error {
 	// Only a drive that ran out of space needs its whole reserve. Any other drive may have been
 	// serving reads and deletions with less.
 	if old.IsOutOfSpace() {
-		if err := old.WaitForSpace(ctx); err != nil {
-			return err
-		}
-	} else if err := old.Probe(); err != nil && !vfs.IsFull(err) {
-		return err
+		return old.WaitForSpace(ctx)
 	}
-	if !drive.IsDamage(t.cause) && o.cfg.IsLost(t.drive) {
-		if status := o.groupStatus(ctx); status.WasForced() {
-			return errAbandoned
-		}
+	if err := old.Probe(); !vfs.IsFull(err) {
+		return err
 	}
 	return nil
 }
@@ -184,7 +172,7 @@ func (o *Opener) acquireSlot(ctx context.Context) (release func(), err error) {
 
 // IsPermanent reports whether err, returned from opening a drive, cannot be fixed by retrying.
 func IsPermanent(err error) bool {
-	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
+	reasons := []error{replica.ErrClosed, replica.ErrAbandoned, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 

@@ -28,7 +28,7 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(ctx context.Contex
 				return
 			case o.ctx.Err() != nil:
 			case IsPermanent(err):
-				o.cfg.Logger.Error("cannot open a drive; check the drive, then restart the server", "path", cfg.Path, "error", err)
+				o.cfg.Logger.Error("cannot open a drive, and will not retry; see `holdfast admin status`", "path", cfg.Path, "error", err)
 				return
 			case kind.Is(err, kind.Full) && drive.WaitForSpace(o.ctx, cfg) == nil:
 				continue

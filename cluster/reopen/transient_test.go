@@ -37,16 +37,15 @@ func TestOfflineDriveIsReopenedOnceDiskWorks(t *testing.T) {
 }
 
 // The replicas that a forced quorum recovery has abandoned could elect a second leader.
-func TestLostDriveStaysOfflineAfterRevive(t *testing.T) {
-	for term, want := range map[uint64]int{5: 1, 1<<20 + 5: 0} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newTestNode(t)
-			s.lost, s.groups.Groups = true, []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Term: term}}}}
-			s.start()
-			s.current.Fail(syscall.EIO)
-			if time.Sleep(10 * time.Second); len(s.served) != want {
-				t.Errorf("term %d: reopened %d times, want %d", term, len(s.served), want)
-			}
-		})
-	}
+func TestAbandonedDriveIsNotRetried(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, attempts := newTestNode(t), 0
+		s.reopenErr = func() error { attempts++; return replica.ErrAbandoned }
+		s.start()
+		s.current.Fail(syscall.EIO)
+		time.Sleep(time.Minute)
+		if s.opener.Stop(); attempts != 1 {
+			t.Errorf("%d attempts to reopen the drive, want 1", attempts)
+		}
+	})
 }

@@ -36,7 +36,7 @@ func TestStaleRecordsAreRelinkedAfterRollback(t *testing.T) {
 				ref := w.allRefs()[0]
 				makeStale(w, ref)
 				w.reapAndSweep() // must keep the last copy, even outside the grace period
-				must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now()))
+				must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now(), 0))
 				must(t, w.repair.scrubAfterRollback(t.Context()))
 				w.repair.sweep(t.Context(), nil) // reports the record
 				w.repair.runIteration(t.Context())
@@ -51,7 +51,7 @@ func TestSweepKeepsOrphansAfterRollback(t *testing.T) {
 	w := newTestEnv(t, 6)
 	w.writeGeneration(w.allRefs()[0])
 	want := w.countShards()
-	must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now()))
+	must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now(), 0))
 	if w.reapAndSweep(); w.countShards() != want {
 		t.Errorf("%d shards exist during the grace period, want %d", w.countShards(), want)
 	}

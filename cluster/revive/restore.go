@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -89,11 +90,6 @@ func (r *Reviver) restoreGroups(ctx context.Context, confirmed []LostGroup) erro
 		if err := r.awaitElections(ctx, []uint32{g.Number}); err != nil {
 			return err
 		}
-		if g.isRollback() { // a starting node waits for ResetStartTokens before it runs its jobs
-			if err := r.recordRollback(ctx); err != nil {
-				return err
-			}
-		}
 		confirmed = confirmed[1:]
 	}
 	now, err := r.recoverGroups(ctx, confirmed)
@@ -123,7 +119,7 @@ func (r *Reviver) recordRollback(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, reviveTimeout)
 	defer cancel()
 	for {
-		err := r.cfg.RecordRollback(ctx)
+		err := r.cfg.RecordRollback(ctx, math.MaxUint64)
 		if err == nil {
 			return nil
 		}
@@ -133,10 +129,27 @@ func (r *Reviver) recordRollback(ctx context.Context) error {
 	}
 }
 
+// resumeSystemGroup lets the nodes start with the recovered system group. A starting node waits for
+// that before it runs its jobs, so any rollback of the group is recorded first. The group's index
+// reveals a rollback, even if an earlier attempt was interrupted.
+func (r *Reviver) resumeSystemGroup(ctx context.Context, g *replica.GroupStatus) error {
+	last := g.Last
+	for _, one := range g.Replicas {
+		last = max(last, one.Last)
+	}
+	if since := last - last%replica.RollbackIndexJump; since > 0 {
+		if err := r.cfg.RecordRollback(ctx, since); err != nil {
+			return fmt.Errorf("cannot record the rollback in group 0: %w", err)
+		}
+	}
+	return r.cfg.ResetStartTokens(ctx)
+}
+
 // restoreGroup carries out the confirmed plan of one group. If a source turns out to be damaged, it
 // continues with another one, unless that would lose more than the operator has confirmed.
 func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
-	var failed string // the key of the last source that was tried
+	var tried []string
+	var failed replica.Source // the last source that was tried
 	var lastErr error
 	for {
 		now, err := r.FindLosses(ctx)
@@ -144,14 +157,19 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
 			return err
 		}
 		g := now.lostGroup(confirmed.Number)
+		readFailed := slices.ContainsFunc(now.sources, func(s replica.Source) bool {
+			return s.Key() == failed.Key() && (s.Error != "" || s.FailedReads > failed.FailedReads)
+		})
 		switch {
 		case g == nil:
 			return nil
 		// After any other error the outcome is unknown, and a second rollback could split the group.
-		case lastErr != nil && !slices.ContainsFunc(now.Unusable, func(s replica.Source) bool { return s.Key() == failed }):
+		case lastErr != nil && !readFailed:
 			return lastErr
 		case g.planKey() != confirmed.planKey():
 			return cmp.Or(lastErr, fmt.Errorf("group %d: the available drives or copies have changed", g.Number))
+		case slices.Contains(tried, g.Restore.Source.Key()):
+			return fmt.Errorf("%w; check the disk, and repeat the command", lastErr)
 		}
 		s := g.Restore.Source
 		r.cfg.Logger.Warn("restoring a metadata group", "group", g.Number, "source", s.Kind, "drive", s.Drive, "path", s.Path, "rollback", g.Restore.Rollback)
@@ -159,7 +177,7 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
 			return nil
 		}
 		r.cfg.Logger.Warn("cannot restore a metadata group from a stored copy", "group", g.Number, "path", s.Path, "error", err)
-		failed, lastErr = s.Key(), fmt.Errorf("group %d: %w", g.Number, err)
+		tried, failed, lastErr = append(tried, s.Key()), s, fmt.Errorf("group %d: %w", g.Number, err)
 	}
 }
 

@@ -70,13 +70,16 @@ func (f *fakeSources) Restore(_ context.Context, request replica.RestoreRequest)
 	case "corrupt":
 		f.sources[0].Error = path
 		return errors.New(path)
+	case "unreadable":
+		f.sources[0].FailedReads++
+		return errors.New(path)
 	case "disconnected":
 		return errors.New(path)
 	case "slow":
 		time.Sleep(time.Hour)
 		return errors.New(path)
 	}
-	f.status.Groups[0].Leader = request.Source.Drive
+	f.status.Groups[0].Leader, f.status.Groups[0].Last = request.Source.Drive, request.Source.Index+replica.RollbackIndexJump
 	return nil
 }
 
@@ -89,6 +92,8 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 	}{
 		{"corrupt", 50, false, "corrupt valid"},
 		{"corrupt", 40, false, "corrupt"},
+		{"unreadable", 50, false, "unreadable valid"},
+		{"unreadable", 40, false, "unreadable"},
 		{"disconnected", 50, false, "disconnected"},
 		{"slow", 50, false, "slow"},
 		{"intact", 50, true, ""},
@@ -102,7 +107,7 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 			recorded := false
 			r := New(Config{
 				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
-				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context) error { recorded = true; return nil },
+				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context, uint64) error { recorded = true; return nil },
 			})
 			report, _ := r.FindLosses(t.Context())
 			if report, err := r.Revive(t.Context(), report.Code); err != nil || report.Restoring != (c.first == "slow") {
@@ -115,5 +120,21 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 				t.Errorf("%+v: tried %v, recorded %t, report %+v", c, f.tried, recorded, report)
 			}
 		})
+	}
+}
+
+func TestInterruptedRollbackOfSystemGroupIsRecorded(t *testing.T) {
+	for last, want := range map[uint64][]uint64{70: nil, 2*replica.RollbackIndexJump + 70: {2 * replica.RollbackIndexJump}} {
+		f := &fakeSources{}
+		f.status.Groups = []replica.GroupStatus{{Leader: id.Drive{1}, Last: last}}
+		var recorded []uint64
+		r := New(Config{
+			Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
+			ResetStartTokens: func(context.Context) error { return nil },
+			RecordRollback:   func(_ context.Context, since uint64) error { recorded = append(recorded, since); return nil },
+		})
+		if _, err := r.Revive(t.Context(), id.Cluster{}.String()+"-00"); err != nil || !slices.Equal(recorded, want) {
+			t.Errorf("last index %d: recorded %v, want %v; error %v", last, recorded, want, err)
+		}
 	}
 }

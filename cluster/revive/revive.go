@@ -39,7 +39,7 @@ type Config struct {
 	// Sources, if set, provides the stored copies of the groups. It requires RecordRollback, which
 	// must call cluster.RecordRollback.
 	Sources        Sources
-	RecordRollback func(ctx context.Context) error
+	RecordRollback func(ctx context.Context, unlessSince uint64) error
 	// View returns the current view of the cluster, which may be incomplete.
 	View func() *cluster.View
 	// ResetStartTokens makes the system group accept drives that were started after its recovered
@@ -86,8 +86,9 @@ type LossReport struct {
 	Restoring    bool   `json:"restoring,omitempty"`
 	RestoreError string `json:"restore_error,omitempty"`
 
-	status replica.Status
-	online []id.Drive
+	status  replica.Status
+	online  []id.Drive
+	sources []replica.Source
 
 	// forced lists the replicas that already vote on behalf of lost members. Their status does not
 	// show whether this setting has been persisted. forcedLeaders lists the forced replicas that
@@ -391,7 +392,7 @@ func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*Lo
 		system := now.lostGroup(meta.SystemGroup) != nil
 		var resetErr error
 		if !tokensReset && !system {
-			resetErr = r.cfg.ResetStartTokens(ctx)
+			resetErr = r.resumeSystemGroup(ctx, &now.status.Groups[meta.SystemGroup])
 			tokensReset = resetErr == nil
 		}
 		pending, err := r.forceQuorums(ctx, confirmed, now, stored)

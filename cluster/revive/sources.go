@@ -37,7 +37,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 			report.Unusable = append(report.Unusable, s)
 		}
 	}
-	report.Unsearched = unsearched
+	report.Unsearched, report.sources = unsearched, sources
 	for i := range report.Lost {
 		g := &report.Lost[i]
 		plan := chooseRestore(&report.status.Groups[g.Number], g.From, sources)
@@ -133,6 +133,7 @@ func comparePlans(a, b *Restore) int {
 	return cmp.Or(
 		compareReach(a, b),
 		prefer(func(p *Restore) bool { return !p.Rollback }),
+		cmp.Compare(b.Source.FailedReads, a.Source.FailedReads),
 		prefer(func(p *Restore) bool { return p.Source.Kind != replica.Backup }),
 		prefer(func(p *Restore) bool {
 			return slices.Contains(p.Source.Voters, cmp.Or(p.request.Target, p.Source.Drive))

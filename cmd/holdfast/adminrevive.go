@@ -144,8 +144,9 @@ func printLostGroups(w io.Writer, report *revive.LossReport) {
 	if rollbacks > 0 {
 		fmt.Fprint(w, `
 A rollback loses all changes made after the copy was written, EVEN IF THEY WERE ACKNOWLEDGED. Deleted
-objects are listed again. A rollback of group 0 also reverts buckets, users, keys and policies. Follow
-the steps under "After a rollback" in docs/lost-drives.md.
+objects are listed again. A rollback of group 0 also reverts buckets, users, keys and policies. It deletes
+what remains of the newer metadata, so first copy the "badger" and "raft" directories of all drives
+if you may need "holdfast rescue". Then follow "After a rollback" in docs/lost-drives.md.
 `)
 	}
 	if standbys > 0 {

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -42,6 +43,9 @@ type DriveHandle struct {
 	IsFull func() bool
 	// IsVerified, if set, reports whether the whole KV has been read and found intact.
 	IsVerified func() bool
+	// GroupStatus, if set, returns the status of the groups on all hosts. AddDrive uses it to reject
+	// a drive with abandoned replicas.
+	GroupStatus func(context.Context) Status
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
 	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new

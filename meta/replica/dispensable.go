@@ -80,10 +80,3 @@ func (g *GroupStatus) hasQuorumWithout(drive id.Drive, needState bool) bool {
 func (s *Status) isVerified(drive id.Drive) bool {
 	return slices.ContainsFunc(s.Drives, func(d DriveStatus) bool { return d.Drive == drive && d.Verified })
 }
-
-// WasForced reports whether an operator has ever forced a quorum in one of the groups.
-func (s *Status) WasForced() bool {
-	return slices.ContainsFunc(s.Groups, func(g GroupStatus) bool {
-		return slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Term >= forcedTermJump })
-	})
-}

@@ -22,10 +22,10 @@ import (
 //     as removed, so no old replica can rejoin.
 
 const (
-	// rollbackIndexJump and rollbackRaftIDJump skip the indexes and raft IDs that the group may have
+	// RollbackIndexJump and rollbackRaftIDJump skip the indexes and raft IDs that the group may have
 	// used after the source was written. Indexes serve as revisions and as the sequence numbers of
 	// versions and events, so they must not repeat.
-	rollbackIndexJump  = 1 << 36
+	RollbackIndexJump  = 1 << 36
 	rollbackRaftIDJump = 1 << 16
 )
 
@@ -41,7 +41,7 @@ type RestoreRequest struct {
 }
 
 // Restore reads a source on a local drive into a replica. Nothing is replaced until the entire
-// source has been read and verified. If it cannot be read, Sources reports it as unusable from then
+// source has been read and verified. If it cannot be read, Sources reports the failure from then
 // on. The state is durable once the replica is no longer reported as stateless.
 //
 // A rollback must be requested on only one drive, or the group would have two leaders.
@@ -73,7 +73,7 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 	defer context.AfterFunc(l.ctx, func() { cancel(ErrClosed) })()
 	recordFailure := func(err error) error {
 		if err != nil && err != io.EOF && ctx.Err() == nil {
-			l.sources.failures.Store(s.Key(), err)
+			l.sources.recordFailure(s, err)
 		}
 		return err
 	}
@@ -95,7 +95,7 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 		return l.host.transport.Stream(ctx, SnapshotHeader{Group: s.Group, From: s.Drive, To: request.Target, Message: m}, nextChunk)
 	}
 	staged := &stagedRange{l.newRangeID(), entryID{
-		max(stream.at.index, request.MaxIndex) + rollbackIndexJump, max(stream.at.term, request.MaxTerm) + forcedTermJump,
+		max(stream.at.index, request.MaxIndex) + RollbackIndexJump, max(stream.at.term, request.MaxTerm) + forcedTermJump,
 	}}
 	if err := l.stageSnapshot(ctx, s.Group, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)

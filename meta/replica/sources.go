@@ -1,7 +1,9 @@
 package replica
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/backup"
 	"holdfast/meta/fsm"
 )
@@ -60,6 +63,18 @@ type Source struct {
 	Voters []id.Drive `json:"voters,omitempty"`
 	// Error is the reason why the copy is unusable, if any. Most damage is found only by Restore.
 	Error string `json:"error,omitempty"`
+	// FailedReads is the number of restores that could not read the copy, but found no corruption.
+	FailedReads int `json:"failed_reads,omitempty"`
+}
+
+// maxFailedReads is the number of failed restores after which a copy counts as unusable. One failure
+// can be an outage of the disk, and the alternative may be a rollback that discards the copy.
+const maxFailedReads = 3
+
+// sourceFailure describes the failed restores from a source.
+type sourceFailure struct {
+	count int
+	last  error
 }
 
 // Key returns a string that identifies the copy.
@@ -75,7 +90,27 @@ type DriveSources struct {
 type sourceCache struct {
 	search    singleflight.Group
 	databases sync.Map // path and time → []Source; opening a large database takes minutes
-	failures  sync.Map // Source.Key → the error from reading the source
+	failures  sync.Map // Source.Key → sourceFailure
+}
+
+// recordFailure counts a failed restore. The caller must hold the group's moving semaphore.
+func (c *sourceCache) recordFailure(s *Source, err error) {
+	stored, _ := c.failures.LoadOrStore(s.Key(), sourceFailure{})
+	c.failures.Store(s.Key(), sourceFailure{stored.(sourceFailure).count + 1, err})
+}
+
+// describeFailures sets the fields of s that describe its failed restores.
+func (c *sourceCache) describeFailures(s *Source) {
+	stored, ok := c.failures.Load(s.Key())
+	if !ok {
+		return
+	}
+	f := stored.(sourceFailure)
+	if kind.Is(f.last, kind.Corrupt) || errors.Is(f.last, backup.ErrCorrupt) || f.count >= maxFailedReads {
+		s.Error = f.last.Error()
+	} else {
+		s.FailedReads = f.count
+	}
 }
 
 // sourceSearchTimeout is how long Sources waits for a drive. The search continues afterward.
@@ -116,16 +151,17 @@ func (l *loop) findSources() ([]Source, error) {
 	if !ok || !l.enter() {
 		return nil, ErrClosed
 	}
-	found, _ := l.listStates(Source{Kind: StoppedReplica}, inUse)
+	found, err := l.listStates(Source{Kind: StoppedReplica}, inUse)
 	l.leave()
+	if err != nil && !kind.Is(err, kind.Corrupt) { // a rollback would delete the states that were not found
+		return nil, err
+	}
 	if l.drive.Archive != nil {
 		found = append(append(found, l.listDatabases()...), l.listBackups()...)
 	}
 	for i := range found {
 		found[i].Drive = l.drive.ID
-		if err, failed := l.sources.failures.Load(found[i].Key()); failed {
-			found[i].Error = fmt.Sprint(err)
-		}
+		l.sources.describeFailures(&found[i])
 	}
 	return found, nil
 }
@@ -142,9 +178,9 @@ func (l *loop) listDatabases() (found []Source) {
 			continue
 		}
 		start := time.Now()
-		states, ok := l.listStates(Source{Kind: SetAsideDatabase, Path: path, Time: written}, nil)
+		states, err := l.listStates(Source{Kind: SetAsideDatabase, Path: path, Time: written}, nil)
 		// A failure may be transient, but repeating a slow one would make every search time out.
-		if ok || time.Since(start) > sourceSearchTimeout/5 {
+		if err == nil || time.Since(start) > sourceSearchTimeout/5 {
 			l.sources.databases.Store(key, states)
 		}
 		found = append(found, states...)
@@ -152,9 +188,9 @@ func (l *loop) listDatabases() (found []Source) {
 	return found
 }
 
-// listStates returns a source for each group that has state in a database. If ok is false, the last
-// source describes the error.
-func (l *loop) listStates(database Source, skip map[uint32]bool) (found []Source, ok bool) {
+// listStates returns a source for each group that has state in a database. After an error, the last
+// source describes it.
+func (l *loop) listStates(database Source, skip map[uint32]bool) (found []Source, err error) {
 	txn, err := l.openDatabase(l.ctx, &database)
 	if err == nil {
 		defer txn.Discard()
@@ -164,12 +200,13 @@ func (l *loop) listStates(database Source, skip map[uint32]bool) (found []Source
 		if st, err = loadState(txn, group); st != nil && st.applied.index > 1 && !skip[group] { // index 1 is the empty state
 			found = append(found, describeSource(database, group, st.applied, st.config))
 		}
+		err = cmp.Or(err, txn.Err())
 	}
 	if err != nil {
 		database.Error = err.Error()
-		return append(found, database), false
+		return append(found, database), err
 	}
-	return found, true
+	return found, nil
 }
 
 func (l *loop) listBackups() (found []Source) {
