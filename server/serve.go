@@ -326,7 +326,7 @@ func (s *server) registerAndStart(
 	if err := s.startMaintenance(members, append(extraJobs, newTokenRecordingJob(copies))...); err != nil {
 		return err
 	}
-	return s.startEngine(state.Scheme)
+	return s.startEngine(ctx, state.Scheme)
 }
 
 // startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
@@ -378,7 +378,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	return nil
 }
 
-func (s *server) startEngine(scheme erasure.Scheme) error {
+func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	c := s.core
 	accessStore, err := s.newAccessStore()
 	if err != nil {
@@ -445,6 +445,7 @@ func (s *server) startEngine(scheme erasure.Scheme) error {
 	s.growth.Store(growthRecorder)
 	jobs := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
+		operator.FinishDueUpgrade(ctx)
 		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.registerLateDrives, s.core.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {

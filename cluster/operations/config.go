@@ -146,6 +146,7 @@ type Operator struct {
 	// standaloneUpgradedMs is the time at which a standalone server's software version last
 	// changed, in Unix milliseconds. It is 0 if the version has never changed.
 	standaloneUpgradedMs atomic.Int64
+	versionRecorded      atomic.Bool // standaloneUpgradedMs is set
 	hasLostShards        atomic.Pointer[func() bool]
 	lastUsage            atomic.Pointer[usageSample]
 	traceSessions        traceSessions

@@ -211,25 +211,34 @@ func (o *Operator) raiseLevel(ctx context.Context, oldLevel, newLevel uint32) er
 // upgradeCheckInterval is how often a node checks whether it is time to finish an upgrade.
 const upgradeCheckInterval = 5 * time.Second
 
-// AutoFinishUpgrades finishes upgrades automatically until ctx is done. An upgrade is finished when
-// rollbackWindow has passed since the last node was upgraded. If the nodes have never run another
-// version, no rollback is possible, so the level is raised immediately.
+// FinishDueUpgrade finishes the upgrade if rollbackWindow has passed since the last node was
+// upgraded. If the nodes have never run another version, no rollback is possible, so it raises the
+// level immediately. A server calls it before it accepts requests, so that a new store has all of
+// its features from the first request.
+func (o *Operator) FinishDueUpgrade(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, upgradeCheckInterval)
+	defer cancel()
+	var err error
+	if o.cfg.Dial == nil && !o.versionRecorded.Load() {
+		err = o.recordStandaloneVersion(ctx)
+		o.versionRecorded.Store(err == nil)
+	}
+	v := o.cfg.Layout.View()
+	o.cfg.LevelActive(v.Level)
+	if u := o.upgradeState(v); err == nil && v.Level != 0 && u.Step == StepFinish && !o.cfg.Now().Before(u.FinishesAt) {
+		if err = o.raiseLevel(ctx, u.Level, u.Common); err == nil {
+			o.awaitLayoutChange(ctx)
+		}
+	}
+	if err != nil && !kind.Is(err, kind.Conflict) && ctx.Err() == nil {
+		o.cfg.Logger.Warn("cannot check the cluster's protocol level; will retry", "error", err)
+	}
+}
+
+// AutoFinishUpgrades calls FinishDueUpgrade periodically until ctx is done.
 func (o *Operator) AutoFinishUpgrades(ctx context.Context) {
-	for recorded := o.cfg.Dial != nil; ; {
-		var err error
-		if !recorded {
-			if err = o.recordStandaloneVersion(ctx); err == nil {
-				recorded = true
-			}
-		}
-		v := o.cfg.Layout.View()
-		o.cfg.LevelActive(v.Level)
-		if u := o.upgradeState(v); recorded && v.Level != 0 && u.Step == StepFinish && !o.cfg.Now().Before(u.FinishesAt) {
-			err = o.raiseLevel(ctx, u.Level, u.Common)
-		}
-		if err != nil && !kind.Is(err, kind.Conflict) && ctx.Err() == nil {
-			o.cfg.Logger.Warn("cannot check the cluster's protocol level; will retry", "error", err)
-		}
+	for {
+		o.FinishDueUpgrade(ctx)
 		select {
 		case <-ctx.Done():
 			return
