@@ -22,6 +22,25 @@ func isReplicaUpdate(rule *replication.Rule, destination string, info *object.In
 	return wasDelivered(info, destination) || unknown || completed && len(info.Deliveries) == 0
 }
 
+// uncoveredDestinations returns the deliveries to add to a rotated version that was replicated before
+// deliveries were tracked. A rule that is disabled or does not match may have covered it back then.
+func (br *bucketRules) uncoveredDestinations(info *object.Info) map[string]metapb.Delivery {
+	changes := map[string]metapb.Delivery{}
+	if _, unknown := info.Deliveries[""]; !unknown {
+		return changes
+	}
+	for i := range br.config.Rules {
+		name := br.destinationName(&br.config.Rules[i])
+		if _, known := info.Deliveries[name]; !known {
+			changes[name] = metapb.Delivery_OUTDATED
+		}
+	}
+	for _, r := range highestPriorityRules(*br, info) {
+		delete(changes, br.destinationName(r))
+	}
+	return changes
+}
+
 func wasDelivered(info *object.Info, destination string) bool {
 	return info.Deliveries[destination] != metapb.Delivery_UNCONFIRMED
 }

@@ -243,3 +243,49 @@ func TestRotationSupersededAtDestinationFails(t *testing.T) {
 	restore()
 	a.awaitStatus(t, "k", replication.Failed, `the key "third"`)
 }
+
+// Releases before 0.5.0 did not record where a version was replicated.
+func TestRotationOfUntrackedVersionConsidersEveryRule(t *testing.T) {
+	for name, second := range map[string]string{"disabled": rule("copy", "Disabled", ""), "narrowed": rule("copy", "Enabled", "other")} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newFanOut(t, false)
+			a.Meta.FailCommands(func(cmd *metapb.Command) error {
+				for _, n := range cmd.GetNoteReplicated().GetNoted() {
+					n.Update.Deliveries = nil
+				}
+				return nil
+			})
+			a.putSSEC(t, "k", oldKey)
+			a.awaitStatus(t, "k", replication.Completed, "")
+			a.Meta.FailCommands(func(*metapb.Command) error { return nil })
+			a.setRules(t, rule("bucket", "Enabled", ""), second)
+			a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
+			a.awaitStatus(t, "k", "", "no rule covers the replica at other/copy")
+			b.requireOpens(t, "copy", oldKey)
+
+			a.setRules(t, rule("bucket", "Enabled", ""), rule("copy", "Enabled", ""))
+			a.rescan(t)
+			a.awaitStatus(t, "k", replication.Completed, "")
+			b.requireOpens(t, "copy", newKey)
+		})
+	}
+}
+
+func TestIneligibleTargetDoesNotHideOutdatedReplica(t *testing.T) {
+	a, b := newSSECPair(t, false)
+	a.waitForScan(t)
+	a.putSSEC(t, "k", oldKey)
+	a.awaitStatus(t, "k", replication.Completed, "")
+	b.intercept(unavailable)
+	a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
+	info, err := a.Engine.Stat(t.Context(), "bucket", "k", "")
+	must(t, err)
+	must(t, a.Engine.RecordReplicationStatus(t.Context(), "bucket", []object.UpdateRequest{{
+		Key: "k", VersionID: info.VersionID, Replication: replication.Failed, ReplicationError: "SrcObjectNotEligible: the target accepts no SSE-C objects",
+	}}))
+	page, err := a.Engine.ListKeyUsage(t.Context(), object.KeyUsageRequest{Bucket: "bucket", Prefix: "k", Limit: 1})
+	must(t, err)
+	if got := page.Uses[0].RotationStatus; got != replication.Failed {
+		t.Errorf("RotationStatus = %q, although the replica has the old key", got)
+	}
+}

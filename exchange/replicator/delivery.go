@@ -98,7 +98,7 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		return nil, err
 	}
 	info.Bucket, info.Key = bucket, event.Key
-	deliveries := map[string]metapb.Delivery{}
+	deliveries := rules.uncoveredDestinations(&info)
 	for _, r := range p.applicableRules(rules, &info, event.Name) {
 		isHoldfast, err := p.supportsReplicaProtocol(ctx, r.Destination.BucketName())
 		if err != nil {
