@@ -154,13 +154,17 @@ func (e *Engine) describeKeyUse(ctx context.Context, t target, en *metapb.Entry,
 const minRotationMs = 1 << 32
 
 // rotationStatus returns customerkey.Use.RotationStatus for the rotated version m. A version that
-// failed because its target accepts no SSE-C objects has no replica. A version that has an error but
-// no status has a replica that no rule covers any longer.
+// failed because a target accepts no SSE-C objects has no replica there, but may have one elsewhere.
+// A version that has an error but no status has a replica that no rule covers any longer.
 func rotationStatus(m *metapb.Manifest) string {
+	outdated := false
+	for _, state := range m.GetDeliveries() {
+		outdated = outdated || state != metapb.Delivery_CURRENT
+	}
 	switch status := m.GetReplication(); {
 	case status == replication.Pending:
 		return status
-	case strings.HasPrefix(m.GetReplicationError(), "SrcObjectNotEligible"):
+	case strings.HasPrefix(m.GetReplicationError(), "SrcObjectNotEligible") && !outdated:
 		return ""
 	case status == replication.Failed, status == "" && m.GetReplicationError() != "":
 		return replication.Failed

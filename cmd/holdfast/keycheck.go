@@ -133,7 +133,7 @@ func (c *bucketCheck) checkContent() {
 			c.Warnings.add("replication-failed", "%s", problem)
 		} else {
 			c.Blockers.add("replication-failed", "%s Fix the error in \"holdfast admin replication status\", make sure that a rule covers the replicas, and save the rules again. "+
-				"If the destination has passed this check or no longer exists, pass --replicas-checked.", problem)
+				"If the destination passes this check now, or no longer exists, pass --replicas-checked.", problem)
 		}
 	}
 	if c.before.Importing || c.after.Importing {
@@ -171,8 +171,12 @@ func (c *bucketCheck) checkCheckpoints() bool {
 	if before.Revision != after.Revision {
 		c.Blockers.add("changed", "The bucket's keys or settings changed during the check. Run the check again.")
 	}
-	if (before.ReceivesReplicas || after.ReceivesReplicas) && !c.before.Registry.Enforced {
+	switch {
+	case !before.ReceivesReplicas && !after.ReceivesReplicas:
+	case !c.before.Registry.Enforced:
 		c.Blockers.add("replicas", "Another site can send replicas with this key under a different name, or without a name. Register that site's active keys here under the same names, and run: holdfast key enforce %s", c.location)
+	case len(c.Blockers) == 0:
+		c.Warnings.add("sources-first", "A replica's key is known only by its name, which another site may use for a different key. This result is final only if the check had already passed on the sites that replicate to %s. Otherwise, run it again afterward.", c.location)
 	}
 	return true
 }

@@ -94,7 +94,7 @@ It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUplo
 	}
 	pathVar(cmd.Flags(), &file, "file", "", "key `file` to try on every version and upload")
 	boolVar(cmd.Flags(), &allBuckets, "all-buckets", false, "check every bucket of your account instead of one location")
-	boolVar(cmd.Flags(), &replicasChecked, "replicas-checked", false, "accept rotations that failed to reach a replica, because its site has passed this check or no longer exists")
+	boolVar(cmd.Flags(), &replicasChecked, "replicas-checked", false, "accept rotations that failed to reach a replica, because its site passes this check now or no longer exists")
 	withKeySession(cmd, func(ctx context.Context, s *keySession) error {
 		s.replicasChecked = replicasChecked
 		var header http.Header

@@ -96,7 +96,7 @@ func decodeVersionEntry(it Iterator, q *metapb.ListVersions) (*metapb.Entry, err
 		e.Details = &metapb.Manifest{Tags: m.Tags, Retention: m.Retention, LegalHold: m.LegalHold, Replication: m.Replication}
 	}
 	if q.Envelopes {
-		e.Details.Envelope, e.Details.ReplicationError = m.Envelope, m.ReplicationError
+		e.Details.Envelope, e.Details.ReplicationError, e.Details.Deliveries = m.Envelope, m.ReplicationError, m.Deliveries
 	}
 	return e, nil
 }
