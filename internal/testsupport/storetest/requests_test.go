@@ -137,6 +137,8 @@ func operations() []operation {
 		{"RegisterCustomerKey", "POST", "/B?register-customer-key=k", "ManageCustomerKeys", nil},
 		{"EnforceCustomerKeys", "POST", "/B?enforce-customer-keys=false", "ManageCustomerKeys", nil},
 		{"RetireCustomerKey", "POST", "/B?retire-customer-key=k", "ManageCustomerKeys", nil},
+		{"ReactivateCustomerKey", "POST", "/B?reactivate-customer-key=k", "ManageCustomerKeys", nil},
+		{"RemoveCustomerKey", "POST", "/B?remove-customer-key=k", "ManageCustomerKeys", nil},
 		{"PreflightRequest", "OPTIONS", "/B/K", "", nil},
 		{"ListTagsForResource", "GET", "/v20180820/tags/arn:aws:s3:::B", "ListTagsForResource", nil},
 		{"TagResource", "POST", "/v20180820/tags/arn:aws:s3:::B", "TagResource", []string{"<TagResourceRequest><Tags><Tag><Key>a</Key><Value>c</Value></Tag></Tags></TagResourceRequest>"}},
