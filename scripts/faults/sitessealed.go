@@ -232,7 +232,21 @@ func (t *sealedTest) interruptRotation(ctx context.Context) error {
 	}
 }
 
+// retireOldKey registers all keys on a site, enforces them and retires the old key. "key usage"
+// exits with 0 only after these steps.
+func (t *sealedTest) retireOldKey(ctx context.Context, f *fleet) error {
+	for name := range t.keys {
+		if err := f.runKeyCommand(ctx, new(any), "register", "--name", name, "--file", t.keyFile(name)); err != nil {
+			return err
+		}
+	}
+	return errors.Join(f.runKeyCommand(ctx, new(any), "enforce"), f.runKeyCommand(ctx, new(any), "retire", "--name", "old"))
+}
+
 func (t *sealedTest) checkBothSites(ctx context.Context) error {
+	if err := errors.Join(t.retireOldKey(ctx, t.home), t.retireOldKey(ctx, t.away)); err != nil {
+		return err
+	}
 	if err := errors.Join(t.checkSite(ctx, t.home), t.checkSite(ctx, t.away)); err != nil {
 		return err
 	}
@@ -319,6 +333,9 @@ func (t *sealedTest) rebuildFirstSite(ctx context.Context) error {
 		}
 	}
 	t.away.killAll()
+	if err := t.retireOldKey(ctx, rebuilt); err != nil {
+		return err
+	}
 	if err := t.checkSite(ctx, rebuilt); err != nil {
 		return err
 	}
