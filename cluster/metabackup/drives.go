@@ -30,11 +30,15 @@ type localDrive struct {
 	// deadline is when the running operation counts as hung, or nil if none is running.
 	deadline atomic.Pointer[time.Time]
 	listing  atomic.Pointer[listing]
+
+	verifying atomic.Bool
+	verified  atomic.Pointer[map[string]verification] // by path
 }
 
 // listing is the result of a scan.
 type listing struct {
-	copies []Copy
+	files  []backup.File
+	copies []Copy // the files of this cluster, unless their verification failed
 	err    error
 }
 
@@ -138,9 +142,11 @@ func (j *Job) scanDrives(ctx context.Context) {
 
 func (j *Job) scan(drive id.Drive, fsys vfs.FS, dir string) {
 	files, err := backup.List(fsys, dir)
-	l := &listing{err: err}
+	l := &listing{files: files, err: err}
 	for _, f := range files {
-		if f.Cluster == j.cfg.View().Cluster {
+		if v, _ := j.localDrive(drive).verification(f.Path); v.err != nil {
+			l.err = errors.Join(l.err, v.err)
+		} else if f.Cluster == j.cfg.View().Cluster {
 			kept := f.Path != backup.Path(dir, f.Header)
 			l.copies = append(l.copies, Copy{Drive: drive, Group: f.Group, Time: f.Time, Index: f.Index, Term: f.Term, Size: f.Size, Kept: kept})
 		}

@@ -84,6 +84,7 @@ func New(cfg Config) (*Job, error) {
 func (j *Job) Run(ctx context.Context) {
 	for {
 		j.scanDrives(ctx)
+		j.startVerifying(ctx)
 		delay := checkInterval
 		if !j.cfg.Off && j.serveGroups(ctx) {
 			delay = requestPollInterval

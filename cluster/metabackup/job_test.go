@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -125,7 +126,7 @@ func (c *testCluster) wantBackups(want ...uint64) (drives []*cluster.DriveView) 
 	for i, d := range c.view.Drives {
 		files, _ := backup.List(vfs.OS{}, d.Status.Path)
 		for _, f := range files {
-			if err := backup.Verify(c.Context(), vfs.OS{}, f.Path); err != nil || d.Metadata {
+			if err := verifyFile(c.Context(), testDrive{fs: vfs.OS{}}, f.Path); err != nil || d.Metadata {
 				c.Fatalf("backup on drive %d: %v", i, err)
 			}
 			got, drives = append(got, f.Index), append(drives, &c.view.Drives[i])
@@ -266,4 +267,27 @@ func TestDisabledNodeStoresNothingAndIsNoProblem(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestCorruptCopyIsReplaced(t *testing.T) {
+	withCluster(t, func(c *testCluster) {
+		c.after(startDelay)
+		d := c.wantBackups(101)[0]
+		files, _ := backup.List(vfs.OS{}, d.Status.Path)
+		data, _ := os.ReadFile(files[0].Path)
+		data[len(data)/2] ^= 1
+		if err := os.WriteFile(files[0].Path, data, 0o600); err != nil {
+			c.Fatal(err)
+		}
+		time.Sleep(verifyInterval)
+		c.jobs[d.ID[0]/3].startVerifying(c.Context())
+		time.Sleep(checkInterval)
+		s, _, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
+		if s.Copies != maxCopies-1 || len(notes) != 1 || !strings.Contains(notes[0], files[0].Path) {
+			c.Errorf("%d copies, notes %q", s.Copies, notes)
+		}
+		if s := c.after(0); s.Copies != maxCopies {
+			c.Errorf("%d copies after the next check", s.Copies)
+		}
+	})
 }

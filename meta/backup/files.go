@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -88,21 +87,4 @@ func (r *Reader) Next() ([]byte, error) {
 		return nil, fmt.Errorf("backup: read %s: %w", r.Path, err)
 	}
 	return chunk, err
-}
-
-// Verify reads an entire backup and verifies its checksums.
-func Verify(ctx context.Context, fsys vfs.FS, path string) error {
-	r, err := Open(fsys, path)
-	if err != nil {
-		return err
-	}
-	defer r.Close()
-	for ctx.Err() == nil {
-		if _, err := r.Next(); err == io.EOF {
-			return nil
-		} else if err != nil {
-			return err
-		}
-	}
-	return context.Cause(ctx)
 }
