@@ -7,6 +7,7 @@ import (
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -91,6 +92,16 @@ func (u *unopenedDrives) list() []operations.UnopenedDrive {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return slices.SortedFunc(maps.Values(u.all), func(a, b operations.UnopenedDrive) int { return cmp.Compare(a.Path, b.Path) })
+}
+
+// damagedDrives implements replica.Config.DamagedDrives.
+func (s *storage) damagedDrives() (found []string) {
+	for _, d := range s.unopened.list() {
+		if d.Advice == adviceKept {
+			found = append(found, strings.TrimPrefix(s.cfg.Network.Name+": "+d.Reason, ": "))
+		}
+	}
+	return found
 }
 
 // progressLogInterval is the time between log messages about a drive that is rebuilding its index.

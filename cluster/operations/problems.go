@@ -168,7 +168,7 @@ func (o *Operator) listProblems(cs *clusterState, reports []nodeReport, s *Statu
 			addProblem("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", cs.nodeName(reports[i].node.ID), n)
 		}
 		for _, c := range reports[i].Corrupt {
-			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, copy the objects elsewhere, because this may be the only copy of the metadata",
+			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, this may be the only copy of the metadata: see \"Damaged metadata\" in docs/lost-drives.md",
 				cs.nodeName(reports[i].node.ID), c.Path, c.Reason)
 		}
 	}

@@ -58,10 +58,11 @@ type fakeSources struct {
 	fakeGroups
 	sources []replica.Source
 	tried   []string
+	damaged string
 }
 
 func (f *fakeSources) Sources(context.Context) []replica.DriveSources {
-	return []replica.DriveSources{{Drive: id.Drive{1}, Sources: f.sources}}
+	return []replica.DriveSources{{Drive: id.Drive{1}, Sources: f.sources}, {Damaged: f.damaged}}
 }
 
 func (f *fakeSources) Restore(_ context.Context, request replica.RestoreRequest) error {
@@ -136,5 +137,34 @@ func TestInterruptedRollbackOfSystemGroupIsRecorded(t *testing.T) {
 		if _, err := r.Revive(t.Context(), id.Cluster{}.String()+"-00"); err != nil || !slices.Equal(recorded, want) {
 			t.Errorf("last index %d: recorded %v, want %v; error %v", last, recorded, want, err)
 		}
+	}
+}
+
+// A damaged drive can appear before the confirmation, or while Revive waits for elections.
+func TestRecoveryDoesNotGiveUpOnDamagedDrive(t *testing.T) {
+	for _, delay := range []time.Duration{0, electionTimeout / 2} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSources{sources: []replica.Source{storedCopy(replica.Backup, "valid", 50)}}
+			f.status = replica.Status{Groups: make([]replica.GroupStatus, 1), Drives: []replica.DriveStatus{{Drive: id.Drive{1}}}}
+			r := New(Config{
+				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
+				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context, uint64) error { return nil },
+			})
+			report, _ := r.FindLosses(t.Context())
+			if delay == 0 {
+				f.damaged = "d2/badger is damaged"
+			}
+			result := make(chan error)
+			go func() {
+				_, err := r.Revive(t.Context(), report.Code)
+				result <- err
+			}()
+			time.Sleep(delay)
+			synctest.Wait()
+			f.damaged = "d2/badger is damaged"
+			if err := <-result; !errors.Is(err, errDamagedDrives) || len(f.tried) > 0 {
+				t.Errorf("after %s: Revive = %v, restored %v", delay, err, f.tried)
+			}
+		})
 	}
 }

@@ -75,8 +75,10 @@ type LossReport struct {
 	Drives  int            `json:"drives"`
 	Missing []MissingDrive `json:"missing_drives"`
 	// Code is the code with which the operator confirms this exact report. It is empty if no group
-	// is lost.
+	// is lost, or if the recovery would give up on a drive in Damaged.
 	Code string `json:"code,omitempty"`
+	// Damaged describes the drives that are connected, but offline because of damaged metadata.
+	Damaged []string `json:"damaged_drives,omitempty"`
 	// Unusable lists the stored copies that are damaged or incomplete. Unsearched lists the online
 	// drives whose stored copies are not known yet.
 	Unusable   []replica.Source `json:"unusable_sources,omitempty"`
@@ -127,6 +129,9 @@ type LostGroup struct {
 }
 
 func (g *LostGroup) isRollback() bool { return g.Restore != nil && g.Restore.Rollback }
+
+// discardsChanges reports whether the recovery of g can lose changes or abandon drives.
+func discardsChanges(g LostGroup) bool { return g.isRollback() || !g.From.IsZero() }
 
 // MissingDrive identifies a drive that is not online.
 type MissingDrive struct {
@@ -362,6 +367,9 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
 		return r.recoverGroups(ctx, nil)
 	}
+	if lost.Code == "" && len(lost.Damaged) > 0 {
+		return nil, errDamagedDrives
+	}
 	if code == "" || code != lost.Code {
 		return nil, errCodeMismatch
 	}
@@ -372,6 +380,9 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	current, err := r.FindLosses(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if current.Code == "" && len(current.Damaged) > 0 {
+		return nil, errDamagedDrives
 	}
 	confirmed, err := verifyPlanUnchanged(lost.Lost, current.Lost)
 	if err != nil {
@@ -410,6 +421,8 @@ func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*Lo
 }
 
 var errNoElection = errors.New("leader elections have not finished")
+
+var errDamagedDrives = kind.New(kind.InvalidArgument, "drives with damaged metadata may hold newer changes; run \"holdfast admin revive\" without --confirm to see what to do")
 
 var errCodeMismatch = kind.New(kind.InvalidArgument, "the confirmation code does not match the drives that are missing now; run \"holdfast admin revive\" without --confirm to get a new code")
 

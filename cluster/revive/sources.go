@@ -28,6 +28,9 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 	var sources []replica.Source
 	unsearched := slices.Clone(report.online)
 	for _, d := range r.cfg.Sources.Sources(ctx) {
+		if d.Damaged != "" {
+			report.Damaged = append(report.Damaged, d.Damaged)
+		}
 		sources = append(sources, d.Sources...)
 		unsearched = slices.DeleteFunc(unsearched, func(other id.Drive) bool { return other == d.Drive })
 	}
@@ -61,6 +64,10 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 		r.addMissingDrives(report, g.Gone)
 	}
 	report.Code = confirmationCode(report)
+	// The intact parts of a damaged drive may hold the changes that the plan would discard.
+	if slices.Sort(report.Damaged); len(report.Damaged) > 0 && slices.ContainsFunc(report.Lost, discardsChanges) {
+		report.Code = ""
+	}
 }
 
 // chooseRestore returns the plan that recovers the most changes, or nil if there is none. survivor

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
@@ -98,11 +99,25 @@ func printReviveStatus(out io.Writer, report *revive.LossReport, revived bool) e
 	case len(report.Lost) == 0 && revived:
 		fmt.Fprintln(w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
 	case len(report.Lost) == 0:
-		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do.\n", report.Groups)
+		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do, unless \"holdfast admin status\" keeps\nreporting corrupt metadata. In that case, see \"Damaged metadata\" in docs/lost-drives.md.\n", report.Groups)
+	case len(report.Damaged) > 0 && (report.Code == "" || !slices.ContainsFunc(report.Lost, func(g revive.LostGroup) bool { return g.Restore != nil })):
+		printDamagedDrives(w, report)
 	default:
 		printLostGroups(w, report)
 	}
 	return flush()
+}
+
+func printDamagedDrives(w io.Writer, report *revive.LossReport) {
+	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum. These drives are offline because of damaged metadata:\n\n", len(report.Lost), report.Groups)
+	for _, text := range report.Damaged {
+		fmt.Fprintf(w, "  %s\n", text)
+	}
+	fmt.Fprint(w, `
+A recovery without them would lose the changes that they still hold. Stop their nodes, append
+".damaged" to the name of each damaged directory, start the nodes and run this command again. See
+"Damaged metadata" in docs/lost-drives.md. To give up on a drive instead, unmount it and restart its node.
+`)
 }
 
 func printLostGroups(w io.Writer, report *revive.LossReport) {

@@ -92,6 +92,9 @@ type Config struct {
 	// IsFallback, if set, reports whether a drive is a data drive in a cluster that has metadata
 	// drives. A voter on such a drive avoids leadership, and is the last choice for a quorum.
 	IsFallback func(drive id.Drive) bool
+	// DamagedDrives, if set, describes the local drives that are offline because their damaged
+	// metadata was kept in place.
+	DamagedDrives func() []string
 	// Logger receives log messages. By default they are discarded.
 	Logger *slog.Logger
 

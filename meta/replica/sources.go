@@ -84,6 +84,8 @@ func (s *Source) Key() string { return fmt.Sprintln(s.Kind, s.Group, s.Drive, s.
 type DriveSources struct {
 	Drive   id.Drive
 	Sources []Source
+	// Damaged is set instead of the other fields for one of Config.DamagedDrives.
+	Damaged string `json:",omitempty"`
 }
 
 // sourceCache holds the results of reading a drive's sources until the drive is reopened.
@@ -116,11 +118,16 @@ func (c *sourceCache) describeFailures(s *Source) {
 // sourceSearchTimeout is how long Sources waits for a drive. The search continues afterward.
 const sourceSearchTimeout = 5 * time.Second
 
-// Sources returns the sources on the local drives. It omits the drives that are offline or could
-// not be searched in time.
+// Sources returns the sources on the local drives. It omits the drives that could not be searched in
+// time, and offline drives unless they are damaged.
 func (h *Host) Sources(ctx context.Context) (found []DriveSources) {
 	ctx, cancel := context.WithTimeout(ctx, sourceSearchTimeout)
 	defer cancel()
+	if h.cfg.DamagedDrives != nil {
+		for _, text := range h.cfg.DamagedDrives() {
+			found = append(found, DriveSources{Damaged: text})
+		}
+	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for drive, l := range h.allLoops() {
@@ -130,7 +137,7 @@ func (h *Host) Sources(ctx context.Context) (found []DriveSources) {
 				mu.Lock()
 				defer mu.Unlock()
 				if result.Err == nil {
-					found = append(found, DriveSources{drive, result.Val.([]Source)})
+					found = append(found, DriveSources{Drive: drive, Sources: result.Val.([]Source)})
 				}
 			case <-ctx.Done():
 			}
