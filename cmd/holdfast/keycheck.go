@@ -125,14 +125,14 @@ func (c *bucketCheck) checkContent() {
 		c.Blockers.add("untested", "The key could not be tried on %s, which are corrupt or have not been imported yet. \"holdfast key rotate\" lists them. Read each version with its key, or delete it.", file.Untested)
 	}
 	if rotations.pending > 0 {
-		c.Blockers.add("replication-pending", "Replication is PENDING for %s, whose replicas may still have this key. Wait until replication has caught up.", pluralize(rotations.pending, "rotated version"))
+		c.Blockers.add("replication-pending", "Replication is PENDING for %s, whose replicas may still have this key. Wait until replication has caught up. If a destination no longer exists, remove its rules.", pluralize(rotations.pending, "rotated version"))
 	}
 	if rotations.failed > 0 {
 		problem := fmt.Sprintf("The rotation of %s (such as %s) has not reached every replica.", pluralize(rotations.failed, "version"), rotations.failedExample)
 		if c.replicasChecked {
 			c.Warnings.add("replication-failed", "%s", problem)
 		} else {
-			c.Blockers.add("replication-failed", "%s Fix the error in \"holdfast admin replication status\", make sure that a rule covers the replicas, and save the rules again. "+
+			c.Blockers.add("replication-failed", "%s Fix the error in \"holdfast admin replication status --count\", make sure that a rule covers the replicas, and save the rules again. "+
 				"If the destination passes this check now, or no longer exists, pass --replicas-checked.", problem)
 		}
 	}
