@@ -211,7 +211,7 @@ func TestKeyCheckCoversReplication(t *testing.T) {
 	away.run(ctx, "retire vault --name old", 0)
 	away.run(ctx, "usage vault --file @old", 2, "without a name", "holdfast key enforce s3://vault")
 	away.run(ctx, "enforce vault", 0)
-	away.run(ctx, "usage vault --file @old", 0)
+	away.run(ctx, "usage vault --file @old", 0, "sites that replicate to s3://vault")
 }
 
 const replicateToAway = `<ReplicationConfiguration><Role>arn:aws:iam::000000000000:role/replication</Role><Rule><Priority>1</Priority>

@@ -179,7 +179,9 @@ func (r *rotation) runPass(ctx context.Context) error {
 		if r.labelOnly && page.KeyName == "" {
 			return errors.New("the key is not registered; run \"holdfast key register\" first")
 		}
-		if err := page.Registry.CheckWrite(page.KeyName); err != nil {
+		if err := page.Registry.CheckWrite(page.KeyName); err != nil && r.labelOnly {
+			return fmt.Errorf("cannot label versions with this key: %w", err)
+		} else if err != nil {
 			return fmt.Errorf("cannot rotate to this key: %w", err)
 		}
 		for i := range page.Uses {

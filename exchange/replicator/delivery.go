@@ -183,7 +183,7 @@ func (p *Peer) recordOutcome(ctx context.Context, rules *bucketRules, info *obje
 	pending := info.Replication == replication.Pending || info.Replication == replication.Failed && isTarget
 	reason := ""
 	if out.code != "" {
-		reason = sanitizeHeaderValue(out.code + ": " + out.reason)
+		reason = sanitizeHeaderValue(out.code + ": " + strings.TrimPrefix(out.reason, out.code+": "))
 	}
 	switch {
 	case info.Replication == replication.Replica, info.DeleteMarker && info.Replication == "":
