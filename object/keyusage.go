@@ -155,7 +155,7 @@ const minRotationMs = 1 << 32
 
 // rotationStatus returns customerkey.Use.RotationStatus for the rotated version m. A version that
 // failed because a target accepts no SSE-C objects has no replica there, but may have one elsewhere.
-// A version that has an error but no status has a replica that no rule covers any longer.
+// An error without a status means that no rule covers one of the replicas.
 func rotationStatus(m *metapb.Manifest) string {
 	outdated := false
 	for _, state := range m.GetDeliveries() {

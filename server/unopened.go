@@ -24,6 +24,9 @@ import (
 type unopenedDrives struct {
 	mu  sync.Mutex
 	all map[string]operations.UnopenedDrive
+	// damage holds the error of each drive whose damaged metadata was kept. A later, unrelated error
+	// does not replace it.
+	damage map[string]error
 }
 
 const (
@@ -74,10 +77,13 @@ func (u *unopenedDrives) set(path string, reason error, advice string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.all == nil {
-		u.all = map[string]operations.UnopenedDrive{}
+		u.all, u.damage = map[string]operations.UnopenedDrive{}, map[string]error{}
 	}
 	path = filepath.Clean(path)
 	u.all[path] = operations.UnopenedDrive{Path: path, Reason: reason.Error(), Advice: advice}
+	if errors.Is(reason, drive.ErrIndispensable) {
+		u.damage[path] = reason
+	}
 }
 
 // remove deletes the entry for path. Once a drive is open, it reports its own status.
@@ -85,6 +91,7 @@ func (u *unopenedDrives) remove(path string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	delete(u.all, filepath.Clean(path))
+	delete(u.damage, filepath.Clean(path))
 }
 
 // list returns all entries, sorted by path.
@@ -96,10 +103,10 @@ func (u *unopenedDrives) list() []operations.UnopenedDrive {
 
 // damagedDrives implements replica.Config.DamagedDrives.
 func (s *storage) damagedDrives() (found []string) {
-	for _, d := range s.unopened.list() {
-		if d.Advice == adviceKept {
-			found = append(found, strings.TrimPrefix(s.cfg.Network.Name+": "+d.Reason, ": "))
-		}
+	s.unopened.mu.Lock()
+	defer s.unopened.mu.Unlock()
+	for _, err := range s.unopened.damage {
+		found = append(found, strings.TrimPrefix(s.cfg.Network.Name+": "+err.Error(), ": "))
 	}
 	return found
 }

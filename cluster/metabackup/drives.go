@@ -144,7 +144,7 @@ func (j *Job) scan(drive id.Drive, fsys vfs.FS, dir string) {
 	files, err := backup.List(fsys, dir)
 	l := &listing{files: files, err: err}
 	for _, f := range files {
-		if v, _ := j.localDrive(drive).verification(f.Path); v.err != nil {
+		if v, _ := j.localDrive(drive).verification(f.Path); v.hasFailed() {
 			l.err = errors.Join(l.err, v.err)
 		} else if f.Cluster == j.cfg.View().Cluster {
 			kept := f.Path != backup.Path(dir, f.Header)

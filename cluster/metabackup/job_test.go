@@ -280,14 +280,39 @@ func TestCorruptCopyIsReplaced(t *testing.T) {
 			c.Fatal(err)
 		}
 		time.Sleep(verifyInterval)
-		c.jobs[d.ID[0]/3].startVerifying(c.Context())
-		time.Sleep(checkInterval)
+		c.verify()
+		c.verify()
 		s, _, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
 		if s.Copies != maxCopies-1 || len(notes) != 1 || !strings.Contains(notes[0], files[0].Path) {
 			c.Errorf("%d copies, notes %q", s.Copies, notes)
 		}
 		if s := c.after(0); s.Copies != maxCopies {
 			c.Errorf("%d copies after the next check", s.Copies)
+		}
+	})
+}
+
+// verify runs one verification on all nodes, and advances the clock to the next one.
+func (c *testCluster) verify() {
+	for _, job := range c.jobs {
+		job.startVerifying(c.Context())
+	}
+	time.Sleep(checkInterval + time.Second)
+}
+
+func TestBriefOutageOfAllDrivesKeepsCopies(t *testing.T) {
+	withCluster(t, func(c *testCluster) {
+		c.after(startDelay)
+		time.Sleep(verifyInterval)
+		c.fs.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{Err: syscall.EIO} })
+		c.verify()
+		c.fs.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{} })
+		for range 2 { // before and after the second read
+			s, _, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
+			if s.Copies != maxCopies || len(notes) > 0 {
+				c.Errorf("%d copies, notes %q", s.Copies, notes)
+			}
+			c.verify()
 		}
 	})
 }

@@ -16,8 +16,24 @@ const verifyInterval = 12 * time.Hour
 
 // verification is the result of reading a backup.
 type verification struct {
-	at  time.Time
-	err error
+	at       time.Time
+	err      error
+	failures int // consecutive
+}
+
+// hasFailed reports whether two consecutive reads failed. A single failure may be an outage of the
+// disk.
+func (v verification) hasFailed() bool { return v.failures > 1 }
+
+// due returns the time of the next read.
+func (v verification) due() time.Time {
+	switch v.failures {
+	case 0:
+		return v.at.Add(verifyInterval)
+	case 1:
+		return v.at.Add(checkInterval)
+	}
+	return v.at.Add(retryDelay)
 }
 
 // startVerifying verifies the backups on the local drives in the background.
@@ -32,8 +48,8 @@ func (j *Job) startVerifying(ctx context.Context) {
 	}
 }
 
-// verifyDrive reads the backups on a drive that are due. From the next scan on, a backup that could
-// not be read does not count as a copy. It is kept, and read again after retryDelay.
+// verifyDrive reads the backups on a drive that are due. A backup that fails twice no longer counts
+// as a copy, but is not deleted.
 func (j *Job) verifyDrive(ctx context.Context, driveID id.Drive) {
 	d := j.localDrive(driveID)
 	l := d.listing.Load()
@@ -47,8 +63,12 @@ func (j *Job) verifyDrive(ctx context.Context, driveID id.Drive) {
 		if !known && f.Time.After(j.started) {
 			v.at = f.Time // it was read back when it was written
 		}
-		if age := j.cfg.Now().Sub(v.at); age >= verifyInterval || v.err != nil && age >= retryDelay {
-			v = verification{j.cfg.Now(), verifyFile(ctx, drive, f.Path)}
+		if now := j.cfg.Now(); !now.Before(v.due()) {
+			if v.at, v.err = now, verifyFile(ctx, drive, f.Path); v.err != nil {
+				v.failures++
+			} else {
+				v.failures = 0
+			}
 		}
 		results[f.Path] = v
 	}

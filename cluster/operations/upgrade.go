@@ -215,8 +215,8 @@ const upgradeCheckInterval = 5 * time.Second
 // upgraded. If the nodes have never run another version, no rollback is possible, so it raises the
 // level immediately. A server calls it before it accepts requests, so that a new store has all of
 // its features from the first request.
-func (o *Operator) FinishDueUpgrade(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, upgradeCheckInterval)
+func (o *Operator) FinishDueUpgrade(parent context.Context) {
+	ctx, cancel := context.WithTimeout(parent, upgradeCheckInterval)
 	defer cancel()
 	var err error
 	if o.cfg.Dial == nil && !o.versionRecorded.Load() {
@@ -230,7 +230,7 @@ func (o *Operator) FinishDueUpgrade(ctx context.Context) {
 			o.awaitLayoutChange(ctx)
 		}
 	}
-	if err != nil && !kind.Is(err, kind.Conflict) && ctx.Err() == nil {
+	if err != nil && !kind.Is(err, kind.Conflict) && parent.Err() == nil {
 		o.cfg.Logger.Warn("cannot check the cluster's protocol level; will retry", "error", err)
 	}
 }

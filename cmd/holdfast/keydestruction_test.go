@@ -218,7 +218,8 @@ func (w *keyWorld) upload(p place, name string, key worldKey) {
 	}
 }
 
-// pausedByte is a reader of one byte, which it returns once the channel is closed or if it is nil.
+// A pausedByte is a reader that blocks until the channel is closed, and then yields one byte. A nil
+// pausedByte does not block.
 type pausedByte <-chan struct{}
 
 func (c pausedByte) Read(p []byte) (int, error) {

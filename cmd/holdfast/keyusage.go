@@ -82,7 +82,8 @@ Before you destroy a key, run this command with --file on every site, for every 
 --all-buckets. The server then tries the key on every version and upload. The exit status is 0 only if
 nothing in the bucket needs the key and nothing that needs it can arrive, which requires that the key
 is retired. Otherwise the status is 2, and the output lists what to do. It is 1 after an error. A
-prefix limits the counts, but the exit status always covers the whole bucket.
+prefix limits the counts, but the exit status always covers the whole bucket. Check each replication
+destination after its sources.
 
 It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUploads, and with
 --all-buckets also s3:ListAllMyBuckets.

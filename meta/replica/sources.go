@@ -101,7 +101,8 @@ func (c *sourceCache) recordFailure(s *Source, err error) {
 	c.failures.Store(s.Key(), sourceFailure{stored.(sourceFailure).count + 1, err})
 }
 
-// describeFailures sets the fields of s that describe its failed restores.
+// describeFailures sets s.Error if s is corrupt or has failed maxFailedReads times. Otherwise it
+// sets s.FailedReads.
 func (c *sourceCache) describeFailures(s *Source) {
 	stored, ok := c.failures.Load(s.Key())
 	if !ok {
