@@ -10,8 +10,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"google.golang.org/grpc"
-
 	"holdfast/api/accesslog"
 	"holdfast/api/admin"
 	"holdfast/api/iam"
@@ -20,13 +18,13 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/diagnostics"
 	"holdfast/cluster/growth"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/lifecycle"
 	"holdfast/cluster/metabackup"
 	"holdfast/cluster/operations"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
 	"holdfast/cluster/revive"
-	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/exchange/bootstrap"
@@ -71,6 +69,7 @@ type server struct {
 	diagnostics          *diagnostics.Node
 	backups              *metabackup.Job
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
+	jobs                 *jobs.Runner                    // nil until the system group has responded
 	shutdown             shutdownHooks
 
 	certificate   servingCertificate
@@ -329,55 +328,6 @@ func (s *server) registerAndStart(
 	return s.startEngine(ctx, state.Scheme)
 }
 
-// startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
-// registration, as well as extraJobs.
-func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func(context.Context)) error {
-	if err := s.openAudit(); err != nil {
-		return err
-	}
-	c := s.core
-	groupMembers := func(ctx context.Context) map[uint32][]id.Drive {
-		return shardmove.MembersByGroup(c.storage.host.Status(ctx).Groups)
-	} // a standalone server leads all groups
-	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.filterInUse(data), nil }
-	var dial func(address string) grpc.ClientConnInterface
-	if s.network != nil {
-		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
-		dial = func(address string) grpc.ClientConnInterface { return s.network.pool.Conn(address) }
-	}
-	r, err := repair.New(repair.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Placer: c.placer, Groups: c.storage.host, ScrubDrive: c.storage.opener.VerifyAndRepair,
-		Layout: s.directory, Now: s.cfg.Now, LocalDrives: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter, Dial: dial,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, ActiveReads: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect, Logger: s.cfg.Logger,
-	})
-	if err != nil {
-		return err
-	}
-	if s.network != nil {
-		s.network.repairs.Attach(r)
-	}
-	b, err := rebalance.New(rebalance.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, SetRole: c.storage.host.SetRole, Members: groupMembers,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, LeaderState: c.storage.host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
-	})
-	if err != nil {
-		return err
-	}
-	l, err := s.newLifecycleRunner(c)
-	if err != nil {
-		return err
-	}
-	s.mu.Lock()
-	c.repair, c.rebalance, c.lifecycle = r, b, l
-	s.mu.Unlock()
-	extraJobs = append(extraJobs, r.Run, b.Run, members.KeepRegistered)
-	if l != nil {
-		extraJobs = append(extraJobs, l.Run)
-	}
-	s.onShutdown(stageMaintenance, startBackground(extraJobs...))
-	return nil
-}
-
 func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	c := s.core
 	accessStore, err := s.newAccessStore()
@@ -443,15 +393,15 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 		return err
 	}
 	s.growth.Store(growthRecorder)
-	jobs := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
+	loops := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
 		operator.FinishDueUpgrade(ctx)
-		jobs = append(jobs, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.registerLateDrives, s.core.storage.watchQuarantine, s.watchLostShards)
+		loops = append(loops, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.registerLateDrives, s.core.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
-		jobs = append(jobs, s.newBootstrap(engine, api, accessStore).Run)
+		loops = append(loops, s.newBootstrap(engine, api, accessStore).Run)
 	}
-	s.onShutdown(stageJobs, startBackground(jobs...))
+	s.onShutdown(stageJobs, startBackground(loops...))
 	operators, err := admin.New(admin.Config{
 		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator, Growth: growthRecorder, Backups: s.backups, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)

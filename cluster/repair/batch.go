@@ -14,6 +14,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -70,7 +71,7 @@ func (r *Repairer) batchBytes() int64 { return min(maxBatchBytes, r.rateLimit())
 func (r *Repairer) awaitRateLimit(ctx context.Context, deadline time.Time) bool {
 	for left := deadline.Sub(r.cfg.Now()); left > 0; left -= time.Second {
 		delay := r.limiter.Reserve(0)
-		if delay > 0 && !sleepOrWake(ctx, min(delay, time.Second), nil) {
+		if delay > 0 && !wait.SleepOrWake(ctx, min(delay, time.Second), nil) {
 			return false
 		}
 		if delay <= time.Second {

@@ -12,6 +12,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
@@ -127,7 +128,7 @@ func (r *Repairer) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, 
 				r.cfg.Logger.Info("cannot scrub a drive sequentially; checking its shards one by one", "drive", d, "error", err)
 				return 0
 			}
-			sleepOrWake(ctx, time.Second, nil)
+			wait.SleepOrWake(ctx, time.Second, nil)
 			continue
 		}
 		failures, number = 0, step.Pass
@@ -145,7 +146,7 @@ func (r *Repairer) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, 
 			return number
 		}
 		if step.Wait > 0 {
-			sleepOrWake(ctx, min(step.Wait, pollInterval), nil) // the rate may be raised meanwhile
+			wait.SleepOrWake(ctx, min(step.Wait, pollInterval), nil) // the rate may be raised meanwhile
 		}
 	}
 }

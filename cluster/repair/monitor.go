@@ -25,7 +25,7 @@ type downtimeTracker struct {
 const maxGapIntervals = 3
 
 func (r *Repairer) monitorLoop(ctx context.Context) {
-	for sleepOrWake(ctx, wait.NextTick(pollInterval), nil) {
+	for wait.SleepOrWake(ctx, wait.NextTick(pollInterval), nil) {
 		r.checkOfflineMembers(ctx)
 	}
 }

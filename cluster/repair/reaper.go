@@ -7,6 +7,7 @@ import (
 
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -18,7 +19,7 @@ const reapsPerGracePeriod = 6
 
 func (r *Repairer) reapLoop(ctx context.Context) {
 	empty := emptyListCache{}
-	for sleepOrWake(ctx, max(pollInterval, r.cfg.ReclaimAfter/reapsPerGracePeriod), nil) {
+	for wait.SleepOrWake(ctx, max(pollInterval, r.cfg.ReclaimAfter/reapsPerGracePeriod), nil) {
 		var total int64
 		for _, g := range r.ledGroups() {
 			if r.backlogFlushDue(g) {

@@ -323,18 +323,6 @@ func (r *Repairer) updateStats(update func(s *Stats)) {
 	update(&r.stats)
 }
 
-// sleepOrWake blocks until d elapses or wake is signaled. It returns false if ctx is done first.
-func sleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-wake:
-		return true
-	case <-time.After(d):
-		return true
-	}
-}
-
 // ledGroups returns the object groups that this node leads.
 func (r *Repairer) ledGroups() []uint32 {
 	return shardmove.LedGroups(r.cfg.Groups, 1, r.cfg.Metadata.Groups())

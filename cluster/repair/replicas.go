@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -44,7 +45,7 @@ type memberKey struct {
 
 func (r *Repairer) replicaLoop(ctx context.Context) {
 	since := map[memberKey]time.Time{} // when each member was first found missing
-	for sleepOrWake(ctx, pollInterval, nil) {
+	for wait.SleepOrWake(ctx, pollInterval, nil) {
 		r.repairReplicas(ctx, since)
 	}
 }

@@ -38,7 +38,7 @@ func (r *Repairer) rollbackLoop(ctx context.Context) {
 		} else {
 			pause = wait.Backoff(failures, pollInterval, rollbackPollInterval)
 		}
-		if !sleepOrWake(ctx, pause, nil) {
+		if !wait.SleepOrWake(ctx, pause, nil) {
 			return
 		}
 	}

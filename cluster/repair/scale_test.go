@@ -19,6 +19,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/node"
 	"holdfast/node/sketch"
@@ -350,7 +351,7 @@ func (d *largeGroupDrive) Delete(_ context.Context, shards []node.Shard) error {
 type slowLookupMetadata struct{ Metadata }
 
 func (s slowLookupMetadata) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
-	if len(q.GetGetData().GetDataIds()) == pageSize && !sleepOrWake(ctx, 30*time.Minute, nil) {
+	if len(q.GetGetData().GetDataIds()) == pageSize && !wait.SleepOrWake(ctx, 30*time.Minute, nil) {
 		return nil, ctx.Err()
 	}
 	return s.Metadata.Query(ctx, group, q)

@@ -161,7 +161,7 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 	pos, err := loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	// Retry until the saved position is loaded. Even a scrub that an operator requested has to
 	// wait, because it would otherwise overwrite the earlier findings.
-	for err != nil && sleepOrWake(ctx, pollInterval, nil) {
+	for err != nil && wait.SleepOrWake(ctx, pollInterval, nil) {
 		pos, err = loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
 	}
 	r.updateStats(func(*Stats) { r.unresolved = pos.Standing }) // findings persist across restarts
@@ -181,7 +181,7 @@ func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration)
 func (r *Repairer) scrubLoop(ctx context.Context) {
 	every := r.scrubPeriod()
 	pos, next := r.scheduleFirstScrub(ctx, every)
-	for lastIncomplete := false; sleepOrWake(ctx, next, r.scrubSignal); {
+	for lastIncomplete := false; wait.SleepOrWake(ctx, next, r.scrubSignal); {
 		run, stop := context.WithCancel(ctx)
 		r.mu.Lock()
 		select {

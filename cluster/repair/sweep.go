@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -43,7 +44,7 @@ func (r *Repairer) sweepLoop(ctx context.Context) {
 	var suspects map[suspectedOrphan]struct{}
 	// Add jitter so that nodes started together do not sweep at the same time.
 	pause := rand.N(sweepInterval)
-	for sleepOrWake(ctx, pause, nil) {
+	for wait.SleepOrWake(ctx, pause, nil) {
 		suspects = r.sweep(ctx, suspects)
 		pause = sweepInterval
 	}
@@ -93,7 +94,7 @@ func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]s
 // rate within sweepShardsPerSecond.
 func throttleSweep(ctx context.Context, numShards int) error {
 	if numShards == pageSize {
-		sleepOrWake(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
+		wait.SleepOrWake(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
 	}
 	return ctx.Err()
 }

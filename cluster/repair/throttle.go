@@ -3,6 +3,8 @@ package repair
 import (
 	"context"
 	"time"
+
+	"holdfast/internal/wait"
 )
 
 // scrubSpeedMargin is how much faster than strictly necessary a scrub reads by default. The margin
@@ -33,12 +35,12 @@ func (r *Repairer) scrubRate() float64 {
 // throttleScrub sleeps for the time needed to read the given number of bytes at scrubRate, and then
 // for as long as the scrub is paused.
 func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
-	sleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
+	wait.SleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
 	r.waitWhileScrubPaused(ctx)
 }
 
 func (r *Repairer) waitWhileScrubPaused(ctx context.Context) {
-	for r.driveSet().View.Settings.GetScrubPaused() && sleepOrWake(ctx, pollInterval, nil) { //nolint:revive // the condition sleeps
+	for r.driveSet().View.Settings.GetScrubPaused() && wait.SleepOrWake(ctx, pollInterval, nil) { //nolint:revive // the condition sleeps
 	}
 }
 

@@ -22,7 +22,7 @@ const pageSize = shardmove.PageSize
 func (r *Repairer) workLoop(ctx context.Context) {
 	for {
 		r.runIteration(ctx)
-		if !sleepOrWake(ctx, wait.NextTick(pollInterval), r.kick) {
+		if !wait.SleepOrWake(ctx, wait.NextTick(pollInterval), r.kick) {
 			return
 		}
 	}

@@ -29,6 +29,7 @@ func layers() [][]string {
 		{"cluster/operations", "cluster/broadcast", "cluster/revive"},
 		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/lifecycle", "cluster/growth", "cluster/metabackup", "cluster/layout", "cluster/membership"},
 		{"cluster/shardmove", "cluster/outbox"},
+		{"cluster/jobs"},
 		{"cluster"},
 		{"cluster/placement", "cluster/gossip", "cluster/formation", "cluster/keyring"},
 		{"meta/client"},

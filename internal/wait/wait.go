@@ -49,3 +49,13 @@ func Signal(c chan<- struct{}) {
 	default:
 	}
 }
+
+// SleepOrWake waits until d elapses or wake is signaled. It returns false if ctx is done.
+func SleepOrWake(ctx context.Context, d time.Duration, wake <-chan struct{}) bool {
+	select {
+	case <-ctx.Done():
+	case <-wake:
+	case <-time.After(d):
+	}
+	return ctx.Err() == nil
+}
