@@ -185,7 +185,7 @@ func TestDenialKeepsStatusOfReplicatedVersion(t *testing.T) {
 	store, err := client.New(a.HTTP.URL, string(ca), "us-east-1", root, 1) // receives no version
 	must(t, err)
 	var log strings.Builder
-	peer := replicator.NewPeer(a.Engine, "other", store, replicator.Permissions{CheckAuthor: deny}, slog.New(slog.NewTextHandler(&log, nil)))
+	peer := replicator.NewPeer(a.Engine, nil, "other", store, replicator.Permissions{CheckAuthor: deny}, slog.New(slog.NewTextHandler(&log, nil)))
 	defer peer.Close()
 	i, err := a.Engine.Stat(t.Context(), "bucket", "secret", "")
 	must(t, err)

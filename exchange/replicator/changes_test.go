@@ -26,7 +26,7 @@ func sendNewest(t *testing.T, engine replicator.Engine, from, to *site, key, eve
 	must(t, err)
 	store, err := client.New(to.HTTP.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: to.HTTP.Certificate().Raw})), "us-east-1", root, 1)
 	must(t, err)
-	peer := replicator.NewPeer(engine, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
+	peer := replicator.NewPeer(engine, nil, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	defer peer.Close()
 	n, err := peer.SendAll(t.Context(), []*metapb.Event{{Name: event, Key: key, VersionId: page.Entries[0].Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}})
 	if n != 1 || err != nil {

@@ -3,11 +3,21 @@ package replicator
 import (
 	"context"
 	"errors"
+	"maps"
 
 	"holdfast/bucket/replication"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
+
+// unknownDestinations is the entry of object.Info.Deliveries that stands for the destinations of a
+// version that was replicated before deliveries were tracked. Setting it to CURRENT removes it.
+const unknownDestinations = ""
+
+// isUntracked reports whether an SSE-C version has replicas, but no record of their destinations.
+func isUntracked(info *object.Info) bool {
+	return info.Sealed && info.Replication == replication.Completed && len(info.Deliveries) == 0
+}
 
 // isReplicaUpdate reports whether an event only updates an SSE-C version that a destination has
 // received before. If the version was replicated before deliveries were tracked, any destination
@@ -18,27 +28,57 @@ func isReplicaUpdate(rule *replication.Rule, destination string, info *object.In
 	if !info.Sealed || event == eventExisting && (rule.ExistingObjects == replication.On || completed) {
 		return false
 	}
-	_, unknown := info.Deliveries[""]
-	return wasDelivered(info, destination) || unknown || completed && len(info.Deliveries) == 0
+	_, unknown := info.Deliveries[unknownDestinations]
+	return wasDelivered(info, destination) || unknown || isUntracked(info)
 }
 
-// uncoveredDestinations returns the deliveries to add to a rotated version that was replicated before
-// deliveries were tracked. A rule that is disabled or does not match may have covered it back then.
-func (br *bucketRules) uncoveredDestinations(info *object.Info) map[string]metapb.Delivery {
-	changes := map[string]metapb.Delivery{}
-	if _, unknown := info.Deliveries[""]; !unknown {
-		return changes
+// resolveUnknownDestinations returns the deliveries to add to a version that was replicated before
+// deliveries were tracked. If the rule history does not reach back to the version, its destinations
+// stay unknown, and no rotation of it becomes COMPLETED.
+func (br *bucketRules) resolveUnknownDestinations(info *object.Info) map[string]metapb.Delivery {
+	_, unknown := info.Deliveries[unknownDestinations]
+	if !unknown && !isUntracked(info) {
+		return nil
 	}
-	for i := range br.config.Rules {
-		name := br.destinationName(&br.config.Rules[i])
-		if _, known := info.Deliveries[name]; !known {
-			changes[name] = metapb.Delivery_OUTDATED
-		}
+	names := br.possibleDestinations(info)
+	switch {
+	case names == nil && unknown:
+		return nil
+	case names == nil:
+		return map[string]metapb.Delivery{unknownDestinations: metapb.Delivery_OUTDATED}
 	}
-	for _, r := range highestPriorityRules(*br, info) {
-		delete(changes, br.destinationName(r))
+	changes := map[string]metapb.Delivery{unknownDestinations: metapb.Delivery_CURRENT}
+	for _, name := range names {
+		changes[name] = max(info.Deliveries[name], metapb.Delivery_OUTDATED)
 	}
 	return changes
+}
+
+// recordDeliveries stores changes to the deliveries of a version, and adds them to info.
+func (p *Peer) recordDeliveries(ctx context.Context, info *object.Info, version string, changes map[string]metapb.Delivery) error {
+	if len(changes) == 0 || !p.engine.TracksDeliveries() {
+		return nil
+	}
+	update := deliveryUpdate(info, version, changes)
+	merged := map[string]metapb.Delivery{}
+	maps.Copy(merged, info.Deliveries)
+	maps.Copy(merged, changes)
+	info.Deliveries = merged
+	return p.engine.RecordReplicationStatus(ctx, info.Bucket, []object.UpdateRequest{*update})
+}
+
+// tracksDelivery reports whether the version's state at this peer's destinations is recorded.
+func (p *Peer) tracksDelivery(info *object.Info, isHoldfast bool) bool {
+	return info.Sealed && info.Replication != replication.Replica && p.checkAcceptsSealed(isHoldfast) == nil && p.engine.TracksDeliveries()
+}
+
+// announceTransfer records that a destination may have the version from now on. A transfer can create
+// the replica even if it fails, or if this node crashes.
+func (p *Peer) announceTransfer(ctx context.Context, destination string, isHoldfast bool, info *object.Info, version string) error {
+	if _, known := info.Deliveries[destination]; known || !p.tracksDelivery(info, isHoldfast) {
+		return nil
+	}
+	return p.recordDeliveries(ctx, info, version, map[string]metapb.Delivery{destination: metapb.Delivery_UNCONFIRMED})
 }
 
 func wasDelivered(info *object.Info, destination string) bool {
@@ -59,19 +99,6 @@ func (p *Peer) updateSealed(ctx context.Context, destBucket, destination string,
 		return nil
 	}
 	return err
-}
-
-// trackDelivery adds the state of an SSE-C version at a destination to changes, if an attempt that
-// returned err has changed it. A transfer that failed with a transient error may still have created
-// the replica.
-func (p *Peer) trackDelivery(changes map[string]metapb.Delivery, destination string, info *object.Info, isHoldfast, sentData bool, err error) {
-	switch state, known := info.Deliveries[destination]; {
-	case !info.Sealed || info.Replication == replication.Replica || p.checkAcceptsSealed(isHoldfast) != nil || !p.engine.TracksDeliveries():
-	case err == nil && state != metapb.Delivery_CURRENT:
-		changes[destination] = metapb.Delivery_CURRENT
-	case sentData && !known && failureCode(err) == "":
-		changes[destination] = metapb.Delivery_UNCONFIRMED
-	}
 }
 
 // deliveryUpdate returns an update that records changes to the deliveries of a version without

@@ -14,7 +14,9 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/bucket/replication"
+	"holdfast/exchange/replicator"
 	"holdfast/internal/testsupport/storetest"
+	"holdfast/meta/documents"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -159,7 +161,7 @@ func TestRotationDoesNotRecreateDeletedReplica(t *testing.T) {
 				a.RotateCustomerKey(t, "bucket", "kept", keys[0], keys[1])
 				a.RotateCustomerKey(t, "bucket", "deleted", keys[0], keys[1])
 				a.awaitStatus(t, "kept", replication.Completed, "")
-				a.awaitStatus(t, "deleted", map[bool]string{true: replication.Completed}[tracked], "")
+				a.awaitStatus(t, "deleted", replication.Completed, "")
 				if b.countVersions(t)["deleted"] != 0 || !b.opens(t, "kept", keys[1]) {
 					t.Fatalf("after the rotation to %c, the destination has %v", keys[1], b.countVersions(t))
 				}
@@ -249,15 +251,7 @@ func TestRotationOfUntrackedVersionConsidersEveryRule(t *testing.T) {
 	for name, second := range map[string]string{"disabled": rule("copy", "Disabled", ""), "narrowed": rule("copy", "Enabled", "other")} {
 		t.Run(name, func(t *testing.T) {
 			a, b := newFanOut(t, false)
-			a.Meta.FailCommands(func(cmd *metapb.Command) error {
-				for _, n := range cmd.GetNoteReplicated().GetNoted() {
-					n.Update.Deliveries = nil
-				}
-				return nil
-			})
-			a.putSSEC(t, "k", oldKey)
-			a.awaitStatus(t, "k", replication.Completed, "")
-			a.Meta.FailCommands(func(*metapb.Command) error { return nil })
+			a.putUntracked(t)
 			a.setRules(t, rule("bucket", "Enabled", ""), second)
 			a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
 			a.awaitStatus(t, "k", "", "no rule covers the replica at other/copy")
@@ -288,4 +282,84 @@ func TestIneligibleTargetDoesNotHideOutdatedReplica(t *testing.T) {
 	if got := page.Uses[0].RotationStatus; got != replication.Failed {
 		t.Errorf("RotationStatus = %q, although the replica has the old key", got)
 	}
+}
+
+// putUntracked replicates the SSE-C version "k" without recording its destinations, like release 0.4.0.
+func (s *site) putUntracked(t *testing.T) {
+	t.Helper()
+	s.Meta.FailCommands(func(cmd *metapb.Command) error {
+		for _, n := range cmd.GetNoteReplicated().GetNoted() {
+			n.Update.Deliveries = nil
+		}
+		return nil
+	})
+	s.putSSEC(t, "k", oldKey)
+	s.awaitStatus(t, "k", replication.Completed, "")
+	s.Meta.FailCommands(func(*metapb.Command) error { return nil })
+}
+
+// saveRules is like setRules, but starts a scan first, as PutBucketReplication does.
+func (s *site) saveRules(t *testing.T, rules ...string) {
+	t.Helper()
+	must(t, s.scanner.Begin(t.Context(), "bucket", false))
+	s.setRules(t, rules...)
+}
+
+// forgetHistory replaces the bucket's scan with one that release 0.4.0 began at the given time.
+func (s *site) forgetHistory(t *testing.T, began time.Time) {
+	t.Helper()
+	end := began.Add(time.Second)
+	must(t, documents.Put(t.Context(), s.Meta, "replication-scans", "bucket", &replicator.Scan{Bucket: "bucket", Began: began, Ended: end, Delivered: end}))
+}
+
+func TestRotationOfUntrackedVersionConsidersRemovedRules(t *testing.T) {
+	both := []string{rule("bucket", "Enabled", ""), rule("copy", "Enabled", "")}
+	for name, c := range map[string]struct {
+		change         func(t *testing.T, a *site)
+		status, reason string
+	}{
+		"unchanged": {func(t *testing.T, a *site) { a.saveRules(t, both...) }, replication.Completed, ""},
+		"removed":   {func(t *testing.T, a *site) { a.saveRules(t, both[0]); a.rescan(t) }, "", "no rule covers the replica at other/copy"},
+		"removed before the upgrade": {func(t *testing.T, a *site) {
+			a.setRules(t, both[0])
+			a.forgetHistory(t, time.Now())
+		}, "", "did not record"},
+		"deleted and set again": {func(t *testing.T, a *site) { a.setRules(t); a.saveRules(t, both[0]) }, "", "did not record"},
+		"removed before a change of tags": {func(t *testing.T, a *site) {
+			a.saveRules(t, both[0])
+			must(t, a.RemoveObjectTagging(t.Context(), "bucket", "k", minio.RemoveObjectTaggingOptions{}))
+			waitFor(t, "the change is replicated", func() bool {
+				info, err := a.Engine.Stat(t.Context(), "bucket", "k", "")
+				return err == nil && info.Deliveries["other/bucket"] == metapb.Delivery_CURRENT
+			})
+		}, "", "no rule covers the replica at other/copy"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			a, b := newFanOut(t, false)
+			a.forgetHistory(t, time.Now().Add(-time.Hour))
+			a.putUntracked(t)
+			c.change(t, a)
+			a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
+			a.awaitStatus(t, "k", c.status, c.reason)
+			b.requireOpens(t, "bucket", newKey)
+			if c.status == replication.Completed {
+				b.requireOpens(t, "copy", newKey)
+			}
+		})
+	}
+}
+
+// A node can crash at any point of a transfer, so the destination must be on record before it starts.
+func TestDestinationIsRecordedBeforeTransfer(t *testing.T) {
+	a, b := newSSECPair(t, false)
+	a.waitForScan(t)
+	b.intercept(func(w http.ResponseWriter, r *http.Request) {
+		info, err := a.Engine.Stat(r.Context(), "bucket", "k", "")
+		if _, recorded := info.Deliveries["other/bucket"]; err == nil && !recorded {
+			t.Error("the transfer started before its destination was recorded")
+		}
+		b.API.ServeHTTP(w, r)
+	})
+	a.putSSEC(t, "k", oldKey)
+	a.awaitStatus(t, "k", replication.Completed, "")
 }

@@ -98,14 +98,17 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		return nil, err
 	}
 	info.Bucket, info.Key = bucket, event.Key
-	deliveries := rules.uncoveredDestinations(&info)
+	if err := p.recordDeliveries(ctx, &info, version, rules.resolveUnknownDestinations(&info)); err != nil {
+		return nil, err
+	}
+	deliveries := map[string]metapb.Delivery{}
 	for _, r := range p.applicableRules(rules, &info, event.Name) {
 		isHoldfast, err := p.supportsReplicaProtocol(ctx, r.Destination.BucketName())
 		if err != nil {
 			return deliveryUpdate(&info, version, deliveries), err // this error is not specific to the version
 		}
 		err = p.authorize(ctx, &rules, &info, r.Destination.BucketName())
-		destination, sendsData := rules.destinationName(r), false
+		destination := rules.destinationName(r)
 		switch {
 		case err != nil:
 		case isReplicaUpdate(r, destination, &info, event.Name):
@@ -113,10 +116,15 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		case isMetadataOnly(r, &info, event.Name):
 			err = p.replicateMetadata(ctx, r.Destination.BucketName(), isHoldfast, &info, event.Name)
 		default:
-			sendsData, err = true, p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
+			if err := p.announceTransfer(ctx, destination, isHoldfast, &info, version); err != nil {
+				return deliveryUpdate(&info, version, deliveries), err
+			}
+			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
 			p.recordReplicated(&info, event.Name, err)
 		}
-		p.trackDelivery(deliveries, destination, &info, isHoldfast, sendsData, err)
+		if err == nil && p.tracksDelivery(&info, isHoldfast) && info.Deliveries[destination] != metapb.Delivery_CURRENT {
+			deliveries[destination] = metapb.Delivery_CURRENT
+		}
 		err = classifyFutureDateError(err, &info)
 		code := failureCode(err)
 		denial := new(replication.Denial)

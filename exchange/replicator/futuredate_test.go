@@ -46,7 +46,7 @@ func TestFutureVersionWaitsOrFails(t *testing.T) {
 	store, err := client.New(b.HTTP.URL, string(ca), "us-east-1", b.source, 1)
 	must(t, err)
 	engine := &postdatedEngine{Engine: a.Engine}
-	peer := replicator.NewPeer(engine, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
+	peer := replicator.NewPeer(engine, nil, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	defer peer.Close()
 	stat := func() object.Info {
 		i, err := a.Engine.Stat(t.Context(), "bucket", "k", "")

@@ -144,7 +144,7 @@ func TestBucketErrorIncludesCode(t *testing.T) {
 	})
 	store, err := client.New(b.HTTP.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: b.HTTP.Certificate().Raw})), "us-east-1", root, 1)
 	must(t, err)
-	peer := replicator.NewPeer(a.Engine, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
+	peer := replicator.NewPeer(a.Engine, nil, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	page, err := a.Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "bucket", Limit: 1})
 	must(t, err)
 	_, err = peer.SendAll(t.Context(), []*metapb.Event{{Name: object.ReplicaEvent + "Tagging", Key: "before", VersionId: page.Entries[0].Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}})
@@ -256,7 +256,7 @@ func TestNewestVersionLookupFailureIsRetried(t *testing.T) {
 	must(t, err)
 	store, err := client.New(b.HTTP.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: b.HTTP.Certificate().Raw})), "us-east-1", root, 1)
 	must(t, err)
-	peer := replicator.NewPeer(leaderlessEngine{a.Engine}, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
+	peer := replicator.NewPeer(leaderlessEngine{a.Engine}, nil, "other", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	n, err := peer.SendAll(t.Context(), []*metapb.Event{{Name: object.ReplicaExisting, Key: "k", VersionId: page.Entries[0].Identity[:], Source: &metapb.EventSource{Bucket: "bucket"}}})
 	if n != 0 || !errors.Is(err, errNoLeader) {
 		t.Errorf("reported %d events as delivered, %v", n, err)

@@ -51,7 +51,7 @@ func TestReplicationPreservesUnimportedData(t *testing.T) {
 
 	store, err := client.New(b.HTTP.URL, string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: b.HTTP.Certificate().Raw})), "us-east-1", root, 1)
 	must(t, err)
-	peer := replicator.NewPeer(a.Engine, "third", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
+	peer := replicator.NewPeer(a.Engine, nil, "third", store, replicator.Permissions{}, slog.New(slog.DiscardHandler))
 	defer peer.Close()
 	send := func(key string) error {
 		page, err := a.Engine.ListVersions(t.Context(), object.ListVersionsRequest{Bucket: "old", Prefix: key, Limit: 1})

@@ -33,7 +33,7 @@ func (s *Scan) updateFromOutboxes(outboxes []*metapb.Outbox, now time.Time) (que
 			// event. The two are close, because drops are detected quickly.
 			since = oldest
 		}
-		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Targets: s.Targets, revision: s.revision}
+		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Targets: s.Targets, History: s.history(), revision: s.revision}
 		return queued, true
 	case !s.Ended.IsZero() && s.Delivered.IsZero() && oldest.After(s.Ended):
 		s.Delivered = now

@@ -6,6 +6,7 @@ import (
 
 	"holdfast/bucket/replication"
 	"holdfast/object"
+	"holdfast/proto/metapb"
 )
 
 // Reopening tracks the first phase of a scan that follows a rule change. This phase resets
@@ -89,6 +90,9 @@ func (s *Scanner) reopenPage(ctx context.Context, bucket string, rules bucketRul
 		if info.Replication == replication.Completed && slices.ContainsFunc(highestPriorityRules(rules, info), func(r *replication.Rule) bool {
 			return slices.Contains(added, rules.destinationName(r)) && r.ExistingObjects == replication.On && shouldReplicate(r, info, eventExisting)
 		}) {
+			if isUntracked(info) && s.cfg.Store.TracksDeliveries() { // only the status shows that the version has replicas
+				updates = append(updates, *deliveryUpdate(info, e.VersionID, map[string]metapb.Delivery{unknownDestinations: metapb.Delivery_OUTDATED}))
+			}
 			updates = append(updates, object.UpdateRequest{Key: e.Key, VersionID: e.VersionID, Replication: replication.Pending})
 		}
 	})

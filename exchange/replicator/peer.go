@@ -13,6 +13,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/documents"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
@@ -67,6 +68,7 @@ type AuthorCheck func(ctx context.Context, bucket *object.BucketInfo, info *obje
 // Peer replicates versions to one destination store. It is safe for concurrent use.
 type Peer struct {
 	engine      Engine
+	scans       documents.Querier
 	name        string // target name
 	store       *client.Client
 	permissions Permissions
@@ -91,11 +93,13 @@ type bucketRules struct {
 	kmsPrincipal string
 	events       *notification.Config // nil if the bucket has no event notifications
 	eventSource  *metapb.EventSource
+	history      *RuleHistory // nil if unknown
 }
 
 // NewPeer returns a Peer for the named target. It does not connect to the store.
-func NewPeer(engine Engine, name string, store *client.Client, permissions Permissions, log *slog.Logger) *Peer {
-	return &Peer{engine: engine, name: name, store: store, permissions: permissions, log: log, created: time.Now(), stats: map[string]*bucketStats{}, protocolCache: map[string]protocolInfo{}, rulesCache: map[string]bucketRules{}}
+func NewPeer(engine Engine, scans documents.Querier, name string, store *client.Client, permissions Permissions, log *slog.Logger) *Peer {
+	return &Peer{engine: engine, scans: scans, name: name, store: store, permissions: permissions, log: log, created: time.Now(),
+		stats: map[string]*bucketStats{}, protocolCache: map[string]protocolInfo{}, rulesCache: map[string]bucketRules{}}
 }
 
 // Close closes idle connections.
@@ -132,19 +136,31 @@ func (p *Peer) loadRules(ctx context.Context, bucket string) (bucketRules, error
 		return bucketRules{}, err
 	}
 	p.mu.Lock()
-	defer p.mu.Unlock()
-	if known := p.rulesCache[bucket]; known.config != nil && known.bucket.Revision == b.Revision {
+	known := p.rulesCache[bucket]
+	p.mu.Unlock()
+	if known.config != nil && known.bucket.Revision == b.Revision {
 		return known, nil
 	}
 	config, err := replication.Parse(string(doc))
 	if err != nil {
 		return bucketRules{}, err
 	}
-	known := bucketRules{bucket: &b, config: config, defaultTarget: string(b.Documents[object.DocumentReplicaStore]), kmsPrincipal: string(b.Documents[object.DocumentReplicaBy]),
+	known = bucketRules{bucket: &b, config: config, defaultTarget: string(b.Documents[object.DocumentReplicaStore]), kmsPrincipal: string(b.Documents[object.DocumentReplicaBy]),
 		eventSource: &metapb.EventSource{Bucket: bucket, BucketOwner: b.Owner, Region: b.Region, Principal: "s3.amazonaws.com"}}
 	if doc := b.Documents[object.DocumentEvents]; len(doc) > 0 {
 		known.events, _ = notification.Parse(string(doc)) // api/s3 reports an invalid configuration
 	}
+	if p.permissions.SSEC { // the history is stored before the rules, so it is at least as new
+		scans, err := LoadScans(ctx, p.scans)
+		if err != nil {
+			return bucketRules{}, err
+		}
+		if scan := findScan(scans, bucket); scan != nil {
+			known.history = scan.history()
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
 	p.rulesCache[bucket] = known
-	return p.rulesCache[bucket], nil
+	return known, nil
 }

@@ -56,6 +56,8 @@ type Scan struct {
 	Idle bool `json:"idle,omitempty"`
 	// Reopening is set until the scan starts to enqueue versions.
 	Reopening *Reopening `json:"reopening,omitempty"`
+	// History is nil if release 0.4.0 or earlier stored the scan.
+	History *RuleHistory `json:"history,omitempty"`
 
 	revision uint64 // document revision; 0 if the scan was not loaded from metadata
 }
@@ -69,6 +71,7 @@ type Store interface {
 	EventsStatus(ctx context.Context) (object.EventsStatus, error)
 	Usage(ctx context.Context, bucket string) (object.Usage, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
+	TracksDeliveries() bool
 	RecordReplicationStatus(ctx context.Context, bucket string, all []object.UpdateRequest) error
 }
 
@@ -124,11 +127,15 @@ func (s *Scanner) Begin(ctx context.Context, bucket string, includeExisting bool
 	if err != nil {
 		return err
 	}
-	switch previous := slices.IndexFunc(all, func(one Scan) bool { return one.Bucket == bucket }); {
-	case previous < 0 && !includeExisting:
+	previous := findScan(all, bucket)
+	if scan.History, err = s.nextHistory(ctx, bucket, previous); err != nil {
+		return err
+	}
+	switch {
+	case previous == nil && !includeExisting:
 		scan.Ended, scan.Delivered = now, now
-	case previous >= 0 && includeExisting:
-		if scan.Reopening, err = s.newReopening(ctx, &all[previous]); err != nil {
+	case previous != nil && includeExisting:
+		if scan.Reopening, err = s.newReopening(ctx, previous); err != nil {
 			return err
 		}
 	}
@@ -142,10 +149,18 @@ func Rescan(ctx context.Context, metadata documents.Group, bucket string, now ti
 		return err
 	}
 	scan := &Scan{Bucket: bucket, Began: now.UTC(), Since: now.UTC()}
-	if at := slices.IndexFunc(all, func(one Scan) bool { return one.Bucket == bucket }); at >= 0 {
-		scan.Reopening = all[at].Reopening
+	if previous := findScan(all, bucket); previous != nil {
+		scan.Reopening, scan.History = previous.Reopening, previous.history()
 	}
 	return documents.Put(ctx, metadata, collection, bucket, scan)
+}
+
+// findScan returns the scan of a bucket, or nil.
+func findScan(all []Scan, bucket string) *Scan {
+	if at := slices.IndexFunc(all, func(one Scan) bool { return one.Bucket == bucket }); at >= 0 {
+		return &all[at]
+	}
+	return nil
 }
 
 // save stores a scan. It returns kind.Conflict if a rule change has replaced the scan since it was

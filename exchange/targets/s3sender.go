@@ -32,7 +32,7 @@ func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error
 		return nil, err
 	}
 	to.LimitConnections()
-	return s3Sender{replicator.NewPeer(t.cfg.Versions, target.Name, to, replicator.Permissions{
+	return s3Sender{replicator.NewPeer(t.cfg.Versions, t.cfg.Metadata, target.Name, to, replicator.Permissions{
 		CheckDestination: func(owner, bucket string) error { return t.checkOwnerAccess(target, owner, bucket) }, CanDecrypt: t.cfg.CanDecrypt,
 		CheckAuthor: t.cfg.CheckAuthor, SSEC: target.ReplicateSSEC}, t.cfg.Logger)}, nil
 }

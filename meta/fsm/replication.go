@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"slices"
@@ -89,9 +88,6 @@ func setReplicationStatus(m *metapb.Manifest, c *metapb.UpdateVersion) {
 	m.Replication, m.ReplicationError = *c.Replication, c.ReplicationError
 	if done {
 		m.Stores = nil
-		if len(m.Deliveries) > 1 { // the rotation has found a replica
-			delete(m.Deliveries, unknownDestinations)
-		}
 	}
 	if done || m.Replication == "" {
 		clearStatusIfOutdated(m)
@@ -110,6 +106,9 @@ func mergeDeliveries(m *metapb.Manifest, results map[string]metapb.Delivery, lat
 			setDelivery(m, name, max(old, state))
 		}
 	}
+	if m.Deliveries[unknownDestinations] == metapb.Delivery_CURRENT { // the results name them all
+		delete(m.Deliveries, unknownDestinations)
+	}
 }
 
 func setDelivery(m *metapb.Manifest, name string, state metapb.Delivery) {
@@ -125,7 +124,7 @@ func markReplicasOutdated(m *metapb.Manifest, status *string, tracked bool) {
 	if m.Replication == replicationReplica || m.Envelope.Method != 0 {
 		return
 	}
-	if tracked && m.Replication == replicationCompleted && len(m.Deliveries) == 0 {
+	if tracked && (m.Replication == replicationCompleted || len(m.Stores) > 0) && len(m.Deliveries) == 0 {
 		setDelivery(m, unknownDestinations, metapb.Delivery_OUTDATED)
 	}
 	for name, state := range m.Deliveries {
@@ -150,7 +149,10 @@ func clearStatusIfOutdated(m *metapb.Manifest) {
 	for _, name := range slices.Sorted(maps.Keys(m.Deliveries)) {
 		if m.Deliveries[name] != metapb.Delivery_CURRENT && m.Envelope.GetRewrappedMs() > 0 {
 			m.Replication = ""
-			m.ReplicationError = "KeyRotationNotReplicated: no rule covers the replica at " + cmp.Or(name, "an earlier destination") + ", so it may still need an earlier key"
+			m.ReplicationError = "KeyRotationNotReplicated: no rule covers the replica at " + name + ", so it may still need an earlier key"
+			if name == unknownDestinations {
+				m.ReplicationError = "KeyRotationNotReplicated: an earlier release did not record where it replicated the version, so a replica may still need an earlier key"
+			}
 			return
 		}
 	}
