@@ -82,7 +82,7 @@ func (s *keySession) checkKey(ctx context.Context, header http.Header) (*keyUsag
 
 // checkBucket scans the bucket between two checkpoints; see customerkey.Checkpoint.
 func (s *keySession) checkBucket(ctx context.Context, header http.Header) (*keyUsageReport, error) {
-	c := bucketCheck{location: s.location(), replicasChecked: s.replicasChecked}
+	c := bucketCheck{location: s.location(), otherSites: s.otherSites}
 	query := url.Values{"customer-key-uploads": {""}, "checkpoint": {""}, "prefix": {""}, "max-keys": {"1"}}
 	err := s.call(ctx, http.MethodGet, query, header, &c.before)
 	if err == nil {
@@ -103,12 +103,15 @@ func (s *keySession) checkBucket(ctx context.Context, header http.Header) (*keyU
 	return c.report, nil
 }
 
+// otherSites holds the user's statements about checks on other sites, which the server cannot verify.
+type otherSites struct{ replicasChecked, sourcesChecked bool }
+
 // bucketCheck derives the verdict for one bucket from a scan.
 type bucketCheck struct {
-	location        string
-	replicasChecked bool
-	before, after   customerkey.UsagePage
-	report          *keyUsageReport
+	location string
+	otherSites
+	before, after customerkey.UsagePage
+	report        *keyUsageReport
 	keyVerdict
 }
 
@@ -133,7 +136,7 @@ func (c *bucketCheck) checkContent() {
 			c.Warnings.add("replication-failed", "%s", problem)
 		} else {
 			c.Blockers.add("replication-failed", "%s Fix the error in \"holdfast admin replication status --count\", make sure that a rule covers the replicas, and save the rules again. "+
-				"If the destination passes this check now, or no longer exists, pass --replicas-checked.", problem)
+				"If the destination no longer exists, or its own check passes now or only asks for checks on other sites, pass --replicas-checked.", problem)
 		}
 	}
 	if c.before.Importing || c.after.Importing {
@@ -175,8 +178,9 @@ func (c *bucketCheck) checkCheckpoints() bool {
 	case !before.ReceivesReplicas && !after.ReceivesReplicas:
 	case !c.before.Registry.Enforced:
 		c.Blockers.add("replicas", "Another site can send replicas with this key under a different name, or without a name. Register that site's active keys here under the same names, and run: holdfast key enforce %s", c.location)
-	case len(c.Blockers) == 0:
-		c.Warnings.add("sources-first", "A replica's key is known only by its name, which another site may use for a different key. This result is final only if the check had already passed on the sites that replicate to %s. Otherwise, run it again afterward.", c.location)
+	case !c.sourcesChecked:
+		c.Blockers.add("sources", "Another site can still send replicas with this key, under a name that belongs to an active key here. "+
+			"First run this check on every site that replicates to %s. Once it passes there, or only asks for checks on other sites, run it again here with --sources-checked.", c.location)
 	}
 	return true
 }

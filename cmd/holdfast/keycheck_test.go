@@ -211,7 +211,10 @@ func TestKeyCheckCoversReplication(t *testing.T) {
 	away.run(ctx, "retire vault --name old", 0)
 	away.run(ctx, "usage vault --file @old", 2, "without a name", "holdfast key enforce s3://vault")
 	away.run(ctx, "enforce vault", 0)
-	away.run(ctx, "usage vault --file @old", 0, "sites that replicate to s3://vault")
+	// The source may have registered the old key under a name that is active here.
+	away.run(ctx, "usage vault --file @old", 2, "every site that replicates to s3://vault", "--sources-checked")
+	away.run(ctx, "usage --all-buckets --file @old", 2, "--sources-checked")
+	away.run(ctx, "usage vault --file @old --sources-checked", 0, "opens nothing")
 }
 
 const replicateToAway = `<ReplicationConfiguration><Role>arn:aws:iam::000000000000:role/replication</Role><Rule><Priority>1</Priority>

@@ -43,14 +43,14 @@ AWS_CA_BUNDLE and AWS_SESSION_TOKEN are optional. Profiles are not read.`
 
 // keySession holds the state of one "holdfast key" command that works on a bucket.
 type keySession struct {
-	store           *client.Client
-	bucket, prefix  string
-	out, errs       *screen
-	json            bool
-	connected       bool // a response has been received, so connection errors are temporary
-	replicasChecked bool // see the flag of "key usage"
-	matched         bool // a scan has found an object
-	keys            []*seal.CustomerKey
+	store          *client.Client
+	bucket, prefix string
+	out, errs      *screen
+	json           bool
+	connected      bool // a response has been received, so connection errors are temporary
+	otherSites     otherSites
+	matched        bool // a scan has found an object
+	keys           []*seal.CustomerKey
 }
 
 // withKeySession configures cmd to take an S3 location as its only argument, and to call run with

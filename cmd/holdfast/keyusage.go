@@ -71,7 +71,8 @@ type keyFileUsage struct {
 
 func newKeyUsageCmd() *cobra.Command {
 	var file string
-	var allBuckets, replicasChecked bool
+	var allBuckets bool
+	var sites otherSites
 	cmd := &cobra.Command{
 		Use:   "usage s3://BUCKET[/PREFIX]",
 		Short: "Show how many versions use each SSE-C key",
@@ -82,8 +83,8 @@ Before you destroy a key, run this command with --file on every site, for every 
 --all-buckets. The server then tries the key on every version and upload. The exit status is 0 only if
 nothing in the bucket needs the key and nothing that needs it can arrive, which requires that the key
 is retired. Otherwise the status is 2, and the output lists what to do. It is 1 after an error. A
-prefix limits the counts, but the exit status always covers the whole bucket. Check each replication
-destination after its sources.
+prefix limits the counts, but the exit status always covers the whole bucket. A replication
+destination passes only with --sources-checked, after you have checked its sources.
 
 It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUploads, and with
 --all-buckets also s3:ListAllMyBuckets.
@@ -95,9 +96,10 @@ It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUplo
 	}
 	pathVar(cmd.Flags(), &file, "file", "", "key `file` to try on every version and upload")
 	boolVar(cmd.Flags(), &allBuckets, "all-buckets", false, "check every bucket of your account instead of one location")
-	boolVar(cmd.Flags(), &replicasChecked, "replicas-checked", false, "accept rotations that failed to reach a replica, because its site passes this check now or no longer exists")
+	boolVar(cmd.Flags(), &sites.replicasChecked, "replicas-checked", false, "accept rotations that failed to reach a replica, because its site passes this check now or no longer exists")
+	boolVar(cmd.Flags(), &sites.sourcesChecked, "sources-checked", false, "confirm that you have already run this check on the sites that replicate to the bucket")
 	withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		s.replicasChecked = replicasChecked
+		s.otherSites = sites
 		var header http.Header
 		if cmd.Flags().Changed("file") { // an empty path must not turn the check off
 			key, err := s.loadKey("file", file)
