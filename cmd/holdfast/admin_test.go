@@ -7,7 +7,6 @@ import (
 	"encoding/pem"
 	"flag"
 	"fmt"
-	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -19,10 +18,12 @@ import (
 	"time"
 
 	"holdfast/api/admin"
+	"holdfast/cli/clustercmd"
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
+	"holdfast/internal/testsupport/clitest"
 	"holdfast/internal/testsupport/servertest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/server"
@@ -42,160 +43,6 @@ func checkGolden(t *testing.T, name, got string) {
 	want, err := os.ReadFile(path)
 	if err != nil || got != string(want) {
 		t.Errorf("%s: %v\n--- got\n%s--- want\n%s", name, err, got, want)
-	}
-}
-
-var testTime = time.Date(2026, 11, 20, 10, 0, 0, 0, time.UTC)
-
-// healthyStatus returns the status of a healthy cluster with one front node and four storage nodes
-// of two drives each.
-func healthyStatus() *operations.Status {
-	s := &operations.Status{
-		Version: "0.3.0", Cluster: "3f2a91c07b1d4e5f8a9b0c1d2e3f4a5b", Scheme: "5+3", Layout: 412, At: testTime, Asked: "node1",
-		Redundancy: operations.Redundancy{Full: true, MayFail: operations.MayFail{Drives: operations.Tolerance{Reads: 3, Writes: 2}, Nodes: &operations.Tolerance{Reads: 1, Writes: 1}}},
-		Repair:     operations.RepairStatus{FullRedundancy: true, Rebuilt: 12, RebuiltBytes: 48 << 20, Reclaimed: 4_210, AfterSeconds: 900},
-		Rebalance:  operations.RebalanceStatus{LimitPerNode: 64 << 20, LimitDefault: true, Surveyed: true, Scanned: 12_000, MovedReplicas: 3},
-		Scrub:      operations.ScrubStatus{ScrubFindings: operations.ScrubFindings{Verified: 96_000}, Oldest: testTime.Add(-26 * time.Hour)},
-		Capacity:   operations.Capacity{Total: 8 << 40, Free: 5 << 40, Usable: 5 << 40, UsableFree: 25 << 40 / 8},
-	}
-	for n := 1; n <= 5; n++ {
-		node := operations.NodeStatus{
-			ID: fmt.Sprintf("%d%031x", n, 0xabc), Name: fmt.Sprintf("node%d", n), Zone: fmt.Sprintf("rack%d", n), S3: fmt.Sprintf("10.0.0.%d:9000", n), Peer: fmt.Sprintf("10.0.0.%d:9001", n),
-			State: operations.StateActive, Alive: true, Storage: n < 5, Since: testTime.Add(-time.Hour), Version: "0.3.0", Responded: true,
-		}
-		if n == 5 {
-			node.Name = "front1"
-			s.Nodes = append(s.Nodes, node)
-			continue
-		}
-		node.Drives, node.Leads = 2, 4
-		if n == 1 {
-			node.Leads = 5
-		}
-		s.Nodes = append(s.Nodes, node)
-		for d := range 2 {
-			s.Drives = append(s.Drives, operations.DriveStatus{
-				ID: fmt.Sprintf("%d%d%030x", n, d, 0xd0d0), Node: node.ID, NodeName: node.Name, Zone: node.Zone, Path: fmt.Sprintf("/mnt/%c", 'a'+d), State: operations.StateActive,
-				Alive: true, Since: testTime.Add(-time.Hour), Total: 1 << 40, Free: 5 << 37, Shards: 12_000, Replicas: 11,
-			})
-		}
-		s.Scrub.Nodes = append(s.Scrub.Nodes, operations.NodeScrub{Node: node.ID, Name: node.Name, Total: 24_000, ScrubFindings: operations.ScrubFindings{Verified: 24_000}, Complete: 1, Last: testTime.Add(-26 * time.Hour)})
-	}
-	for g := range uint32(17) {
-		n := int(g % 4)
-		s.Groups = append(s.Groups, operations.GroupStatus{Number: g, Leader: s.Drives[2*n].ID, LeaderNode: s.Nodes[n].Name, Term: 7, Members: 5, Healthy: 5, Replicas: 5})
-	}
-	return s
-}
-
-// degradedStatus returns healthyStatus with several problems added, including an unreachable node
-// and draining drives.
-func degradedStatus() *operations.Status {
-	s := healthyStatus()
-	s.Redundancy = operations.Redundancy{AwaitingRepair: 1_234, OfflineDrives: 2, OfflineShards: 24_000, LostDrives: 1,
-		MayFail: operations.MayFail{Drives: operations.Tolerance{Reads: 1, Writes: 0}, Nodes: &operations.Tolerance{Reads: 0, Writes: 0}, Zones: &operations.Tolerance{Reads: -1, Writes: -1}}}
-	s.Nodes[3].Alive, s.Nodes[3].Responded, s.Nodes[3].Since, s.Nodes[3].Version = false, false, testTime.Add(-95*time.Second), ""
-	for i := 6; i < 8; i++ {
-		s.Drives[i].Alive, s.Drives[i].Since = false, testTime.Add(-95*time.Second)
-		s.Repair.Waiting = append(s.Repair.Waiting, operations.OfflineDrive{Drive: s.Drives[i].ID, Node: "node4", Path: s.Drives[i].Path, Since: testTime.Add(-95 * time.Second), GivenUp: testTime.Add(805 * time.Second), Shards: 12_000})
-	}
-	s.Repair.Lost = []operations.LostDrive{{Drive: "ffff0000", Node: "node2", Path: "/mnt/x"}, {Drive: "eeee0000", Node: "node2", Path: "/mnt/y", Removed: true}}
-	s.Repair.Queued, s.Repair.Failed, s.Repair.FullRedundancy = 1_234, 1, false
-	s.Repair.LeftBytes, s.Repair.BytesPerSecond, s.Repair.EtaSeconds, s.Repair.LimitPerNode = 6<<30, 64<<20, 96, 100<<20
-	d := &s.Drives[1]
-	d.State, d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = operations.StateDraining, new(int64(3_210)), new(int64(7<<30)), new(int64(2))
-	s.Drives[2].State = operations.StateDraining
-	s.Drives[3].Out, s.Drives[3].Reason = true, "input/output error"
-	s.Drives[4].ReadOnly = true
-	s.Drives[5].State = operations.StateRetired
-	s.Rebalance.LeftShards, s.Rebalance.LeftBytes, s.Rebalance.MovedShards, s.Rebalance.MovedBytes, s.Rebalance.LeastBytes = 3_210, 7<<30, 1_000, 2<<30, 9<<30
-	s.Rebalance.LeftReplicas, s.Rebalance.BytesPerSecond, s.Rebalance.EtaSeconds, s.Rebalance.WaitingShards, s.Rebalance.Surveyed = 2, 128<<20, 56, 10, false
-	s.Scrub.Running, s.Scrub.Done, s.Scrub.Total, s.Scrub.Damaged = true, 6_000, 24_000, 3
-	s.Scrub.Nodes[0].Running, s.Scrub.Nodes[0].Began, s.Scrub.Nodes[0].Done, s.Scrub.Nodes[0].Damaged = true, testTime.Add(-time.Minute), 6_000, 3
-	s.Scrub.Nodes[1].Last = time.Time{}
-	s.Groups[4].Healthy, s.Groups[4].Trouble = 4, []string{"the replica on drive 41000000 (node4:/mnt/b) is not responding"}
-	s.Groups[5].Leader, s.Groups[5].LeaderNode, s.Groups[5].Healthy, s.Groups[5].Trouble = "", "", 0, []string{"no leader"}
-	s.Problems = []string{"node node4 is unreachable: start it, or check its log and its network. The figures here do not include it", "metadata group 5: no leader"}
-	s.Placement = []string{"losing node node1 would stop writes, but not reads: it has 3 of 8 shards. Add nodes, or more drives to the other nodes"}
-	return s
-}
-
-func renderStatus(t *testing.T, print func(io.Writer, *operations.Status) error, s *operations.Status) string {
-	t.Helper()
-	var b bytes.Buffer
-	if err := print(&b, s); err != nil {
-		t.Fatal(err)
-	}
-	return b.String()
-}
-
-func TestStatusOutputMatchesGolden(t *testing.T) {
-	status := func(l statusOptions) func(io.Writer, *operations.Status) error {
-		return func(w io.Writer, s *operations.Status) error { return printStatus(w, s, l) }
-	}
-	checkGolden(t, "admin-status", renderStatus(t, status(statusOptions{}), healthyStatus()))
-	checkGolden(t, "admin-status-trouble", renderStatus(t, status(statusOptions{all: true, groups: true}), degradedStatus()))
-	checkGolden(t, "admin-rebalance", renderStatus(t, printRebalance, healthyStatus()))
-	checkGolden(t, "admin-rebalance-busy", renderStatus(t, printRebalance, degradedStatus()))
-	checkGolden(t, "admin-repair", renderStatus(t, printRepair, healthyStatus()))
-	checkGolden(t, "admin-repair-busy", renderStatus(t, printRepair, degradedStatus()))
-	checkGolden(t, "admin-scrub", renderStatus(t, printScrub, healthyStatus()))
-	checkGolden(t, "admin-scrub-busy", renderStatus(t, printScrub, degradedStatus()))
-}
-
-func TestTableRowsMatchHeaders(t *testing.T) {
-	for _, s := range []*operations.Status{healthyStatus(), degradedStatus()} {
-		for _, tab := range []*table{nodeTable(s, statusOptions{all: true}), driveTable(s, statusOptions{all: true}), groupTable(s)} {
-			for _, row := range tab.rows {
-				if len(row) != len(tab.headers) {
-					t.Errorf("row %v does not match the headers %v", row, tab.headers)
-				}
-			}
-		}
-	}
-}
-
-func TestFormatAndParseUnits(t *testing.T) {
-	for n, want := range map[int64]string{0: "0 B", 1023: "1023 B", 1024: "1.00 KiB", 10 << 20: "10.0 MiB", 1023 << 20: "1.00 GiB", 150 << 30: "150 GiB", 1 << 60: "1.00 EiB"} {
-		if got := formatBytes(n); got != want {
-			t.Errorf("%d: %s, want %s", n, got, want)
-		}
-	}
-	for d, want := range map[time.Duration]string{0: "0 s", -time.Second: "0 s", 59*time.Second + 600*time.Millisecond: "1 min", 200 * time.Second: "3 min 20 s", 2 * time.Hour: "2 h", 47*time.Hour + 59*time.Minute: "47 h 59 min", 76 * time.Hour: "3 d 4 h"} {
-		if got := formatDuration(d); got != want {
-			t.Errorf("%s: %s, want %s", d, got, want)
-		}
-	}
-	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -100: "-100"} {
-		if got := formatCount(n); got != want {
-			t.Errorf("%d: %s, want %s", n, got, want)
-		}
-	}
-	for text, want := range map[string]int64{"default": 0, "Default": 0, "64MiB": 64 << 20, "1GiB/s": 1 << 30, "64 MB/s": 64e6} {
-		if n, err := parseRate(text); err != nil || n != want {
-			t.Errorf("%s: %d, %v", text, n, err)
-		}
-	}
-	for _, text := range []string{"0", "fast", "-1", "64Mbit/s"} {
-		if n, err := parseRate(text); err == nil {
-			t.Errorf("%s: %d", text, n)
-		}
-	}
-}
-
-func TestFormatTolerance(t *testing.T) {
-	for _, c := range []struct {
-		r, w int
-		want string
-	}{
-		{1, 1, "loss of any 1 node"}, {2, 1, "loss of any 2 nodes for reads, any 1 for writes"}, {1, 0, "loss of any 1 node for reads, none for writes"},
-		{0, 0, "no node failure: losing one stops reads or writes"}, {-1, -1, "no node failure: reads and writes may already fail"},
-		{2, -1, "loss of any 2 nodes for reads; writes already fail"}, {0, -1, "no node failure: writes already fail"},
-		{-1, 2, "no node failure: some data may already be unreadable"}, {0, 1, "no node failure: losing one stops reads"}, {2, 4, "loss of any 2 nodes"},
-	} {
-		if got := formatTolerance("node", operations.Tolerance{Reads: c.r, Writes: c.w}); got != c.want {
-			t.Errorf("%d, %d: %s", c.r, c.w, got)
-		}
 	}
 }
 
@@ -233,34 +80,43 @@ func (f *fakeCluster) recordCall(format string, args ...any) (operations.Change,
 func (f *fakeCluster) AddDrive(_ context.Context, node, path string) (operations.Change, error) {
 	return f.recordCall("add %s to %q", path, node)
 }
+
 func (f *fakeCluster) DrainDrive(_ context.Context, name string) (operations.Change, error) {
 	return f.recordCall("drain drive %s", name)
 }
+
 func (f *fakeCluster) DrainNode(_ context.Context, name string) (operations.Change, error) {
 	return f.recordCall("drain node %s", name)
 }
+
 func (f *fakeCluster) UndrainNode(_ context.Context, name string) (operations.Change, error) {
 	return f.recordCall("undrain node %s", name)
 }
+
 func (f *fakeCluster) RemoveDrive(_ context.Context, name string, force bool) (operations.Change, error) {
 	return f.recordCall("remove drive %s force %v", name, force)
 }
+
 func (f *fakeCluster) SetRebalanceRate(_ context.Context, n int64) (operations.Settings, error) {
 	_, err := f.recordCall("rate %d", n)
 	return operations.Settings{Changed: true, RebalanceRate: n}, err
 }
+
 func (f *fakeCluster) PauseRebalance(context.Context) (operations.Settings, error) {
 	_, err := f.recordCall("pause")
 	return operations.Settings{Changed: true, Paused: true}, err
 }
+
 func (f *fakeCluster) SetRepairRate(_ context.Context, n int64) (operations.Settings, error) {
 	_, err := f.recordCall("repair rate %d", n)
 	return operations.Settings{Changed: true, RepairRate: n}, err
 }
+
 func (f *fakeCluster) SetRepairAfter(_ context.Context, d time.Duration) (operations.Settings, error) {
 	_, err := f.recordCall("after %s", d)
 	return operations.Settings{Changed: true, RepairAfterSeconds: int64(d / time.Second)}, err
 }
+
 func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operations.StartResult, error) {
 	_, err := f.recordCall("scrub deep=%t", deep)
 	out := operations.StartResult{Nodes: []string{"node1", "node2"}}
@@ -275,7 +131,7 @@ func (f *fakeCluster) StartScrub(_ context.Context, deep bool) (operations.Start
 func startFakeAdminServer(t *testing.T, f *fakeCluster) *httptest.Server {
 	t.Helper()
 	if f.status == nil {
-		f.status = func(int) *operations.Status { return healthyStatus() }
+		f.status = func(int) *operations.Status { return clitest.HealthyStatus() }
 	}
 	api, err := admin.New(admin.Config{Operator: f, Credentials: func(_ context.Context, key string) (sigv4.Credentials, bool, error) {
 		return sigv4.Credentials{AccessKey: "operator", SecretKey: "operator-password"}, key == "operator", nil
@@ -491,30 +347,10 @@ func TestStatusReportsServerNotReady(t *testing.T) {
 	}
 }
 
-// drainingStatusFunc returns a status function that simulates a drain. Each poll reports the next
-// value of shardsLeft, where a negative value means not counted yet. After the last value, the
-// drive is retired.
-func drainingStatusFunc(drive int, shardsLeft ...int64) func(int) *operations.Status {
-	return func(poll int) *operations.Status {
-		s := healthyStatus()
-		s.At = testTime.Add(time.Duration(poll) * time.Second)
-		d := &s.Drives[drive]
-		if poll > len(shardsLeft) {
-			d.State = operations.StateRetired
-			return s
-		}
-		d.State = operations.StateDraining
-		if left := shardsLeft[poll-1]; left >= 0 {
-			d.ShardsLeft, d.BytesLeft, d.ReplicasLeft = new(left), new(left<<20), new(int64(1))
-		}
-		return s
-	}
-}
-
 func TestDrainWaitShowsRateAndETA(t *testing.T) {
 	slowtest.Integration(t)
-	f := &fakeCluster{status: drainingStatusFunc(1, -1, 300, 200, 100)}
-	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f := &fakeCluster{status: clitest.DrainingStatusFunc(1, -1, 300, 200, 100)}
+	f.change = operations.Change{Changed: true, What: "drive", ID: clitest.HealthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	code, out, errs := runAdmin(t, "drive", "drain", "node1:/mnt/b", "--wait")
 	want := `it is being emptied
@@ -530,7 +366,7 @@ the drive is empty: you can unplug it
 	f.statusCalls = 0
 	_, out, _ = runAdmin(t, "drive", "drain", "node1:/mnt/b", "--wait", "--json")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
-	var last drainProgress
+	var last clustercmd.DrainProgress
 	if err := json.Unmarshal([]byte(lines[len(lines)-1]), &last); err != nil || !last.Done || len(lines) != 6 {
 		t.Errorf("%v\n%s", err, out)
 	}
@@ -539,11 +375,11 @@ the drive is empty: you can unplug it
 func TestNodeDrainWaitsForAllDrives(t *testing.T) {
 	f := &fakeCluster{}
 	f.status = func(look int) *operations.Status {
-		s := drainingStatusFunc(0, 50, 20)(look)
+		s := clitest.DrainingStatusFunc(0, 50, 20)(look)
 		s.Drives[1].State = operations.StateRetired
 		return s
 	}
-	f.change = operations.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "node", ID: clitest.HealthyStatus().Nodes[0].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	code, out, errs := runAdmin(t, "node", "drain", "node1", "--wait")
 	if code != 0 || f.statusCalls != 3 || !strings.Contains(out, "the node is empty") {
@@ -554,11 +390,11 @@ func TestNodeDrainWaitsForAllDrives(t *testing.T) {
 func TestDrainWaitFailsWhenCanceled(t *testing.T) {
 	f := &fakeCluster{status: func(look int) *operations.Status {
 		if look < 2 {
-			return drainingStatusFunc(1, 100)(1)
+			return clitest.DrainingStatusFunc(1, 100)(1)
 		}
-		return healthyStatus()
+		return clitest.HealthyStatus()
 	}}
-	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
+	f.change = operations.Change{Changed: true, What: "drive", ID: clitest.HealthyStatus().Drives[1].ID}
 	startFakeAdminServer(t, f)
 	if code, _, errs := runAdmin(t, "drive", "drain", "x", "--wait"); code != 1 || !strings.Contains(errs, "canceled") {
 		t.Errorf("exit %d %s", code, errs)
@@ -570,11 +406,11 @@ func TestDrainWaitFailsWhenCanceled(t *testing.T) {
 func TestDrainWaitToleratesStaleStatus(t *testing.T) {
 	f := &fakeCluster{status: func(look int) *operations.Status {
 		if look < 3 {
-			return healthyStatus()
+			return clitest.HealthyStatus()
 		}
-		return drainingStatusFunc(1, 100)(look - 2)
+		return clitest.DrainingStatusFunc(1, 100)(look - 2)
 	}}
-	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "drive", ID: clitest.HealthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	if code, out, errs := runAdmin(t, "drive", "drain", "x", "--wait"); code != 0 || !strings.Contains(out, "you can unplug it") {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
@@ -584,8 +420,8 @@ func TestDrainWaitToleratesStaleStatus(t *testing.T) {
 // TestDrainWaitFailsOverToNextEndpoint checks that --wait continues on another endpoint when the
 // first node crashes.
 func TestDrainWaitFailsOverToNextEndpoint(t *testing.T) {
-	f := &fakeCluster{status: drainingStatusFunc(1, 300, 200)}
-	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f := &fakeCluster{status: clitest.DrainingStatusFunc(1, 300, 200)}
+	f.change = operations.Change{Changed: true, What: "drive", ID: clitest.HealthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	srv := startFakeAdminServer(t, f)
 	var asked int
 	dying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -604,8 +440,8 @@ func TestDrainWaitFailsOverToNextEndpoint(t *testing.T) {
 }
 
 func TestDrainWaitRetriesUnavailableServer(t *testing.T) {
-	f := &fakeCluster{status: drainingStatusFunc(1, 300)}
-	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID, Message: "it is being emptied"}
+	f := &fakeCluster{status: clitest.DrainingStatusFunc(1, 300)}
+	f.change = operations.Change{Changed: true, What: "drive", ID: clitest.HealthyStatus().Drives[1].ID, Message: "it is being emptied"}
 	srv := startFakeAdminServer(t, f)
 	var asked int
 	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -628,13 +464,13 @@ func TestDrainWaitRetriesUnavailableServer(t *testing.T) {
 func TestNodeDrainWaitsForDriveRebuild(t *testing.T) {
 	f := &fakeCluster{}
 	f.status = func(look int) *operations.Status {
-		s := drainingStatusFunc(0, 50)(look)
+		s := clitest.DrainingStatusFunc(0, 50)(look)
 		if s.Drives[1].State = operations.StateRetired; look < 4 {
 			s.Drives[1].State = operations.StateGone
 		}
 		return s
 	}
-	f.change = operations.Change{Changed: true, What: "node", ID: healthyStatus().Nodes[0].ID, Message: "it is being emptied"}
+	f.change = operations.Change{Changed: true, What: "node", ID: clitest.HealthyStatus().Nodes[0].ID, Message: "it is being emptied"}
 	startFakeAdminServer(t, f)
 	code, out, errs := runAdmin(t, "node", "drain", "node1", "--wait")
 	if code != 0 || f.statusCalls != 4 || !strings.Contains(out, "1 drive failed; the data is being rebuilt") || !strings.HasPrefix(out[strings.LastIndex(strings.TrimSpace(out), "\n")+1:], "the node is empty") {
@@ -659,8 +495,8 @@ func TestDriveAddRequiresNodeWithMultipleEndpoints(t *testing.T) {
 // TestInterruptedWaitExitsNonZero checks that an interrupted --wait fails and reports that the
 // drain continues. A script must not proceed as if the drive were empty.
 func TestInterruptedWaitExitsNonZero(t *testing.T) {
-	f := &fakeCluster{status: func(int) *operations.Status { return drainingStatusFunc(1, 100)(1) }}
-	f.change = operations.Change{Changed: true, What: "drive", ID: healthyStatus().Drives[1].ID}
+	f := &fakeCluster{status: func(int) *operations.Status { return clitest.DrainingStatusFunc(1, 100)(1) }}
+	f.change = operations.Change{Changed: true, What: "drive", ID: clitest.HealthyStatus().Drives[1].ID}
 	startFakeAdminServer(t, f)
 	ctx, cancel := context.WithCancel(t.Context())
 	out := &triggerWriter{trigger: "100 shards", onTrigger: cancel}
@@ -698,8 +534,8 @@ func TestScrubWait(t *testing.T) {
 		"a node does not respond": {false, func(*operations.Status) {}, 1, "cannot start the scrub on 1 node"},
 	} {
 		f := &fakeCluster{allNodesUp: c.allThere, status: func(look int) *operations.Status {
-			s := healthyStatus()
-			s.At = testTime.Add(time.Duration(look) * time.Second)
+			s := clitest.HealthyStatus()
+			s.At = clitest.Time.Add(time.Duration(look) * time.Second)
 			if look < 3 {
 				s.Scrub.Running, s.Scrub.Total, s.Scrub.Done = true, 1000, int64(look)*250
 			} else {
@@ -719,7 +555,7 @@ func TestScrubWait(t *testing.T) {
 // not read all data.
 func TestScrubWaitFailsIfIncomplete(t *testing.T) {
 	f := &fakeCluster{status: func(int) *operations.Status {
-		s := healthyStatus()
+		s := clitest.HealthyStatus()
 		s.Scrub.Incomplete, s.Scrub.Unread = true, 7
 		return s
 	}}
@@ -744,7 +580,7 @@ func TestScrubWaitFailsOnUnrepairedCorruption(t *testing.T) {
 		{"--deep", operations.ScrubFindings{Damaged: 3, SilentlyCorrupt: 3, ClosedObjects: 5}, 0, ""},
 	} {
 		startFakeAdminServer(t, &fakeCluster{allNodesUp: true, status: func(int) *operations.Status {
-			s := healthyStatus()
+			s := clitest.HealthyStatus()
 			s.Scrub.ScrubFindings = c.found
 			return s
 		}})
@@ -785,29 +621,7 @@ func (w *triggerWriter) String() string {
 func (f *fakeCluster) RemoveDriveWithDataLoss(context.Context, string, string) (operations.Change, error) {
 	return operations.Change{}, nil
 }
+
 func (f *fakeCluster) RemoveNodeWithDataLoss(context.Context, string, string) (operations.Change, error) {
 	return operations.Change{}, nil
-}
-
-// TestDrainProgressReportsBlockers checks that the progress message explains when a drain is
-// waiting for an unresponsive node or for free space.
-func TestDrainProgressReportsBlockers(t *testing.T) {
-	for name, c := range map[string]struct {
-		left, waiting, all int64
-		silent             bool
-		want               string
-	}{
-		"unresponsive node": {left: -1, silent: true, want: "the remaining amount is unknown while node4 is not responding"},
-		"full drives":       {left: 100, waiting: 40, all: 100, want: "no drive can accept 40 of the shards: add drives"},
-		"blocked shards may all be on other drives":  {left: 100, waiting: 40, all: 140, want: "1 metadata replica to move"},
-		"some blocked shards may be on other drives": {left: 100, waiting: 50, all: 140, want: "no drive can accept 10 of the shards"},
-	} {
-		s := drainingStatusFunc(1, c.left)(1)
-		s.Nodes[3].Responded = !c.silent
-		s.Rebalance.WaitingShards, s.Rebalance.LeftShards = c.waiting, c.all
-		d := &drainTracker{kind: "drive", id: s.Drives[1].ID}
-		if text, done, err := d.update(s); err != nil || done || !strings.Contains(text, c.want) || strings.Contains(text, "no drive") != strings.Contains(c.want, "no drive") {
-			t.Errorf("%s: %q, %v, %v", name, text, done, err)
-		}
-	}
 }

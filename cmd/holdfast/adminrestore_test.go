@@ -59,7 +59,7 @@ func TestBucketRestore(t *testing.T) {
 	remove("gone/before")
 	then := time.Now()
 	// Timestamps have one-second resolution, so make the changes in the next second.
-	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second)))
+	time.Sleep(time.Until(then.Truncate(time.Second).Add(time.Second))) // version timestamps are compared to the second
 	for kind, sse := range kinds {
 		put(kind+"/over written+ü", "scrambled", nil, "new")
 		remove(kind + "/deleted")

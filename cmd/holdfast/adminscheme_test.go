@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/cluster/operations"
+	"holdfast/internal/testsupport/clitest"
 )
 
 // PlanScheme reports that any scheme but 8+4 is weaker than the current one.
@@ -38,7 +39,7 @@ func (f *fakeCluster) SetFullWidth(_ context.Context, full bool) (operations.Set
 
 // reencodingStatus returns the status of a cluster that has left objects to re-encode to 8+4.
 func reencodingStatus(left int64) *operations.Status {
-	s := healthyStatus()
+	s := clitest.HealthyStatus()
 	s.Scheme, s.Schemes = "8+4", &operations.SchemeStatus{
 		Done: left == 0, Counted: true, LeftCount: left, LeftBytes: left << 20, BytesPerSecond: 96 << 20, EtaSeconds: left / 64, Replicas: 9,
 		Data: []operations.SchemeData{

@@ -5,6 +5,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -93,24 +94,15 @@ func TestUserGroupAndPolicyCommands(t *testing.T) {
 // policyVersions returns the version IDs of a policy, newest first, separated by spaces.
 func policyVersions(t *testing.T, r *servertest.Server, name string) string {
 	t.Helper()
-	f := &adminCLI{endpoints: []string{"https://" + r.Address}, ca: r.CA, region: "us-east-1"}
-	c, err := f.connect()
-	if err != nil {
-		t.Fatal(err)
+	var policy struct{ Arn string }
+	if _, out, errs := runAdmin(t, "policy", "show", name, "--json"); json.Unmarshal([]byte(out), &policy) != nil {
+		t.Fatalf("policy show: %s%s", out, errs)
 	}
-	defer c.close()
-	s := &session{adminCLI: f, client: c}
-	arn, err := s.resolvePolicyARN(t.Context(), name)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all, _, err := c.callIAM(t.Context(), "ListPolicyVersions", url.Values{"PolicyArn": {arn}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	form := url.Values{"Action": {"ListPolicyVersions"}, "Version": {"2010-05-08"}, "PolicyArn": {policy.Arn}}
+	_, text := r.SendRequest(t, servertest.Root, "iam", "POST", "/", form.Encode())
 	var names []string
-	for _, v := range all {
-		names = append(names, v["VersionId"])
+	for _, m := range regexp.MustCompile(`<VersionId>(\w+)<`).FindAllStringSubmatch(text, -1) {
+		names = append(names, m[1])
 	}
 	return strings.Join(names, " ")
 }

@@ -19,6 +19,13 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/bucket/customerkey"
+	"holdfast/cli/bucketcmd"
+	"holdfast/cli/clustercmd"
+	"holdfast/cli/cmdline"
+	"holdfast/cli/diagnosticcmd"
+	"holdfast/cli/keycmd"
+	"holdfast/cli/local"
+	"holdfast/cli/servercmd"
 	"holdfast/cluster/diagnostics"
 	"holdfast/cluster/operations"
 	"holdfast/cluster/revive"
@@ -95,7 +102,7 @@ func TestReleasedSettingsAreUnchanged(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "config.yaml")
 	var lines []string
 	for name, flags := range map[string]func() *pflag.FlagSet{
-		"server": func() *pflag.FlagSet { return newServerCmd().Flags() }, "dev": func() *pflag.FlagSet { return newDevCmd().Flags() },
+		"server": func() *pflag.FlagSet { return servercmd.NewServerCmd("").Flags() }, "dev": func() *pflag.FlagSet { return servercmd.NewDevCmd("").Flags() },
 		"admin": func() *pflag.FlagSet { return newAdminCmd().PersistentFlags() },
 	} {
 		flags().VisitAll(func(f *pflag.Flag) {
@@ -111,7 +118,7 @@ func TestReleasedSettingsAreUnchanged(t *testing.T) {
 			variable := "HOLDFAST_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
 			t.Setenv(variable, value)
 			set := flags()
-			if err := applyEnv(set); err == nil && set.Lookup(f.Name).Value.String() == want {
+			if err := cmdline.ApplyEnv(set); err == nil && set.Lookup(f.Name).Value.String() == want {
 				lines = append(lines, fmt.Sprintf("%s reads %s (%s)", name, variable, f.Value.Type()))
 			}
 			os.Unsetenv(variable) // t.Setenv restores the original value at the end
@@ -119,19 +126,19 @@ func TestReleasedSettingsAreUnchanged(t *testing.T) {
 				t.Fatal(err)
 			}
 			set = flags()
-			if err := applyConfigFile(set, file); name != "admin" && err == nil && set.Lookup(f.Name).Value.String() == want {
+			if err := servercmd.ApplyConfigFile(set, file); name != "admin" && err == nil && set.Lookup(f.Name).Value.String() == want {
 				lines = append(lines, fmt.Sprintf("%s --config reads %s (%s)", name, f.Name, f.Value.Type()))
 			}
 		})
 	}
 	t.Setenv("HOLDFAST_ROOT_USER", "somebody")
 	t.Setenv("HOLDFAST_ROOT_PASSWORD", "some-password")
-	if root, err := loadRootCredentials(""); err == nil && root.User == "somebody" && root.Password() == "some-password" {
+	if root, err := local.LoadRootCredentials(""); err == nil && root.User == "somebody" && root.Password() == "some-password" {
 		lines = append(lines, "server reads HOLDFAST_ROOT_USER", "server reads HOLDFAST_ROOT_PASSWORD")
 	}
 	_, text, _ := runHoldfast(t, "secret", "new")
 	t.Setenv("HOLDFAST_CLUSTER_SECRET", text)
-	if _, err := loadClusterSecret(""); err == nil {
+	if _, err := local.LoadClusterSecret(""); err == nil {
 		lines = append(lines, "server reads HOLDFAST_CLUSTER_SECRET")
 	}
 	checkReleasedInterfaces(t, "settings", lines)
@@ -416,15 +423,15 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 		"status": operations.Status{}, "change": operations.Change{}, "settings": operations.Settings{}, "scrub": operations.StartResult{}, "upgrade": operations.Upgrade{},
 		"activity": operations.Activity{}, "secret status": operations.SecretStatus{}, "token test": admin.TokenTest{}, "target": targets.Status{}, "replication": replicator.Scan{},
 		"import source": importer.Source{}, "import plan": importer.PlannedBucket{}, "import job": importer.Job{}, "import": importer.Status{}, "imported users": importer.ImportedUsers{},
-		"account": admin.Account{}, "buckets": admin.BucketPage{}, "usage": admin.BucketUsage{}, "master key": admin.MasterKey{}, "drain --wait": drainProgress{},
+		"account": admin.Account{}, "buckets": admin.BucketPage{}, "usage": admin.BucketUsage{}, "master key": admin.MasterKey{}, "drain --wait": clustercmd.DrainProgress{},
 		"audit page": operations.AuditPage{}, "audit line": audit.Entry{}, "audit verify": audit.Report{},
-		"usage page": admin.UsagePage{}, "usage days": admin.UsageDays{}, "usage growth": usageGrowth{},
-		"usage row": usageRow{}, "user usage row": userUsageRow{}, "replication sources": admin.SourceList{},
+		"usage page": admin.UsagePage{}, "usage days": admin.UsageDays{}, "usage growth": bucketcmd.UsageGrowth{},
+		"usage row": bucketcmd.UsageRow{}, "user usage row": bucketcmd.UserUsageRow{}, "replication sources": admin.SourceList{},
 		"lost": admin.LostPage{}, "revive": revive.LossReport{}, "restore": restore.Report{},
 		"rescue": rescue.Report{}, "rescue entry": rescue.Entry{},
 		"scheme plan": operations.SchemePlan{}, "trace event": operations.TraceEvent{}, "recent requests": operations.RecentRequests{},
-		"speedtest": diagnostics.Report{}, "bottleneck": diagnostics.Bottleneck{}, "bundle": bundleManifest{}, "bundle files": diagnostics.NodeFiles{},
-		"key list": customerkey.List{}, "key usage page": customerkey.UsagePage{}, "key usage": keyUsageReport{}, "key rotate": rotationReport{},
+		"speedtest": diagnostics.Report{}, "bottleneck": diagnostics.Bottleneck{}, "bundle": diagnosticcmd.BundleManifest{}, "bundle files": diagnostics.NodeFiles{},
+		"key list": customerkey.List{}, "key usage page": customerkey.UsagePage{}, "key usage": keycmd.KeyUsageReport{}, "key rotate": keycmd.RotationReport{},
 	} {
 		lines = append(lines, describeJSONType("type "+name, v)...)
 	}

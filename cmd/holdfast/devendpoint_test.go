@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/cli/local"
 	"holdfast/internal/secret"
 )
 
@@ -45,7 +46,7 @@ func startDevOnAnyPort(t *testing.T) (banner []string) {
 
 func TestAdminFindsDevServerOnAnyPort(t *testing.T) {
 	startDevOnAnyPort(t)
-	if findDevEndpoint(devDir) == "" { // do not fall back to whatever listens on the default port
+	if local.FindDevEndpoint(local.DevDir) == "" { // do not fall back to whatever listens on the default port
 		t.Fatal("the server's endpoint was not found")
 	}
 	if code, out, errs := runAdmin(t, "user", "list"); code != 0 {

@@ -29,6 +29,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
+	"holdfast/cli/diagnosticcmd"
+	"holdfast/cli/local"
 	"holdfast/cluster/diagnostics"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
@@ -144,32 +146,9 @@ type delayedConn struct {
 
 func (c delayedConn) Write(p []byte) (int, error) {
 	if c.delayed.Load() {
-		time.Sleep(150 * time.Millisecond)
+		time.Sleep(150 * time.Millisecond) // the latency of a slow link
 	}
 	return c.Conn.Write(p)
-}
-
-func TestSpeedtestFindsSlowNetwork(t *testing.T) {
-	var delayed atomic.Bool
-	_, nodes := startThreeNodes(t, func(n int, f *servertest.Fixture) {
-		if n == 2 {
-			f.Config.Sockets.Dial = func(ctx context.Context, address string) (net.Conn, error) {
-				conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
-				return delayedConn{conn, &delayed}, err
-			}
-		}
-	})
-	delayed.Store(true)
-	defer delayed.Store(false)
-	_, text := nodes[0].SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/speedtest?run=a&step=network&milliseconds=100&size=65536&concurrency=1", "")
-	var report diagnostics.Report
-	var out strings.Builder
-	if err := errors.Join(json.Unmarshal([]byte(text), &report), printSpeedtest(&out, &report)); err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(out.String(), "Bottleneck  the network of node node2: ") {
-		t.Errorf("the slow node was not named:\n%s", &out)
-	}
 }
 
 // readBundle returns the members of a bundle, with the profiles decompressed.
@@ -244,13 +223,13 @@ func TestBundleCoversAllNodesAndHoldsNoSecrets(t *testing.T) {
 	t.Setenv("CANARY", "canary-of-the-environment")
 	transit := httptest.NewServer(http.HandlerFunc(serveFakeTransit))
 	defer transit.Close()
-	flags := vaultFlags{address: transit.URL, key: "firm", tokenFile: filepath.Join(t.TempDir(), "token")}
-	if err := os.WriteFile(flags.tokenFile, []byte("a-token-of-the-vault"), 0o600); err != nil {
+	flags := local.VaultFlags{Address: transit.URL, Key: "firm", TokenFile: filepath.Join(t.TempDir(), "token")}
+	if err := os.WriteFile(flags.TokenFile, []byte("a-token-of-the-vault"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	fixtures, nodes := startThreeNodes(t, func(_ int, f *servertest.Fixture) {
 		var err error
-		if f.Config.Vault, err = flags.config(); err != nil {
+		if f.Config.Vault, err = flags.Config(); err != nil {
 			t.Fatal(err)
 		}
 		f.Config.MetricsToken = "canary-of-the-metrics"
@@ -293,5 +272,28 @@ func TestBundleCoversAllNodesAndHoldsNoSecrets(t *testing.T) {
 				}
 			}
 		}
+	}
+}
+
+func TestSpeedtestFindsSlowNetwork(t *testing.T) {
+	var delayed atomic.Bool
+	_, nodes := startThreeNodes(t, func(n int, f *servertest.Fixture) {
+		if n == 2 {
+			f.Config.Sockets.Dial = func(ctx context.Context, address string) (net.Conn, error) {
+				conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+				return delayedConn{conn, &delayed}, err
+			}
+		}
+	})
+	delayed.Store(true)
+	defer delayed.Store(false)
+	_, text := nodes[0].SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/speedtest?run=a&step=network&milliseconds=100&size=65536&concurrency=1", "")
+	var report diagnostics.Report
+	var out strings.Builder
+	if err := errors.Join(json.Unmarshal([]byte(text), &report), diagnosticcmd.PrintSpeedtest(&out, &report)); err != nil {
+		t.Fatal(err)
+	}
+	if !strings.Contains(out.String(), "Bottleneck  the network of node node2: ") {
+		t.Errorf("the slow node was not named:\n%s", &out)
 	}
 }

@@ -1,11 +1,10 @@
 package main
 
 import (
-	"os"
-	"slices"
 	"strings"
 	"testing"
 
+	"holdfast/cli/local"
 	"holdfast/internal/secret"
 )
 
@@ -31,38 +30,10 @@ func TestEnvWarnings(t *testing.T) {
 		"HOLDFAST_PEERS_SERVICE_HOST=canary": "",
 		"HOLDFAST_PEERS_PORT=tcp://10.0.0.1": "",
 	} {
-		got := strings.Join(envWarnings([]string{"PATH=/bin", variable}, false), "|")
+		got := strings.Join(local.EnvWarnings(newRootCmd(), []string{"PATH=/bin", variable}, false), "|")
 		if got == "" != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "canary") {
 			t.Errorf("%s: %q, want %q", variable, got, want)
 		}
-	}
-}
-
-// TestEnvValuesAreUnquoted covers "docker run --env-file", which does not strip quotes.
-func TestEnvValuesAreUnquoted(t *testing.T) {
-	t.Chdir(t.TempDir())
-	t.Setenv("HOLDFAST_REGION", `"eu-north-1"`)
-	t.Setenv("HOLDFAST_DATA", `"/a,/b"`)
-	t.Setenv("HOLDFAST_DOMAIN", `'a.test'`)
-	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "") // Docker Compose passes unset variables as empty
-	t.Setenv("HOLDFAST_LOG_LEVEL", " ")
-	f, err := parseServerFlags(t, "")
-	if err != nil || f.region != "eu-north-1" || !slices.Equal(f.data, []string{"/a", "/b"}) || !slices.Equal(f.domains, []string{"a.test"}) || f.drainTimeout.Seconds() != 20 || f.logLevel != "info" {
-		t.Errorf("%q %q %q %v %q, %v", f.region, f.data, f.domains, f.drainTimeout, f.logLevel, err)
-	}
-	if err := os.MkdirAll(`"/a`, 0o700); err != nil { // as created by release 0.1.0
-		t.Fatal(err)
-	}
-	if f, err := parseServerFlags(t, ""); err != nil || !slices.Equal(f.data, []string{`"/a`, `/b"`}) {
-		t.Errorf("existing directories: %q, %v", f.data, err)
-	}
-}
-
-func TestEnvCredentialsAllowTrailingNewline(t *testing.T) {
-	t.Setenv(secret.EnvUser, "admin\n")
-	t.Setenv(secret.EnvPassword, "password1\r\n")
-	if r, err := loadRootCredentials(""); err != nil || r.User != "admin" || r.Password() != "password1" {
-		t.Errorf("%v, %v", r, err)
 	}
 }
 

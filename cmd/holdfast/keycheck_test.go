@@ -18,6 +18,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"holdfast/cli/keycmd"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/secret"
@@ -109,7 +110,7 @@ func TestKeyCheckFailsOnServerWithoutFence(t *testing.T) {
 	const page = `{"registry":{"keys":[{"name":"old","retired":"2026-01-01T00:00:00Z"}]},"keyName":"old","uses":[]`
 	for rest, status := range map[string]int{"}": 2, `,"checkpoint":{"fenced":false}}`: 2, `,"checkpoint":{"fenced":true}}`: 0} {
 		f.connectTo(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, page+rest) })
-		var report keyUsageReport
+		var report keycmd.KeyUsageReport
 		f.must(json.Unmarshal([]byte(f.run(t.Context(), "usage vault --file @old --json", status)), &report))
 		if b := report.File.Blockers; status == 2 && (len(b) != 1 || b[0].Code != "upgrade") {
 			t.Errorf("%s: blockers %v", rest, b)
@@ -272,7 +273,7 @@ func TestRotationChecksVersionsThatWereNotFound(t *testing.T) {
 		}
 		server.ServeHTTP(w, r)
 	})
-	failures.Store(maxRotationPasses)
+	failures.Store(keycmd.MaxRotationPasses)
 	f.run(ctx, "rotate vault --old @old --new @new", 1, "refused 1", "still has the old key")
 	failures.Store(1)
 	f.run(ctx, "rotate vault --old @old --new @new", 0, "rotated 1 already done 0")
@@ -316,8 +317,8 @@ func TestKeyAsNameIsNotSentOrRecorded(t *testing.T) {
 		server.ServeHTTP(w, r)
 	})
 	f.run(ctx, "register vault --file @plain --name "+key, 1, "must not contain a key")
-	code, text := f.SendRequest(t, servertest.Root, "s3", "POST", "/vault?register-customer-key="+key, "", headerKeyPrefix+"Algorithm", "AES256",
-		headerKeyPrefix+"Key", base64.StdEncoding.EncodeToString([]byte(key)), headerKeyPrefix+"Key-Md5", contentMD5(key))
+	code, text := f.SendRequest(t, servertest.Root, "s3", "POST", "/vault?register-customer-key="+key, "", keycmd.HeaderKeyPrefix+"Algorithm", "AES256",
+		keycmd.HeaderKeyPrefix+"Key", base64.StdEncoding.EncodeToString([]byte(key)), keycmd.HeaderKeyPrefix+"Key-Md5", contentMD5(key))
 	if code != http.StatusBadRequest || strings.Contains(text, key) {
 		t.Errorf("the server responded with status %d, or with the key", code)
 	}

@@ -20,6 +20,8 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
+	"holdfast/cli/keycmd"
+	"holdfast/cli/local"
 	"holdfast/erasure"
 	"holdfast/internal/testsupport/servertest"
 	"holdfast/internal/testsupport/slowtest"
@@ -164,7 +166,7 @@ func TestLifeOfCustomerKey(t *testing.T) {
 func TestInterruptedRotationCanBeRepeated(t *testing.T) {
 	slowtest.Integration(t)
 	f := newKeyFixture(t).start()
-	const versions = 3 * keyConcurrency
+	const versions = 3 * keycmd.KeyConcurrency
 	for n := range versions {
 		f.mustPut(fmt.Sprint("key", n%7), "old")
 	}
@@ -178,7 +180,7 @@ func TestInterruptedRotationCanBeRepeated(t *testing.T) {
 		if res.Request.Method != http.MethodPut {
 			return nil
 		}
-		if rotations.Add(1) == keyConcurrency+1 {
+		if rotations.Add(1) == keycmd.KeyConcurrency+1 {
 			interrupt()
 		}
 		if loseResponse.Swap(false) { // the rotation was applied, but the client must retry it
@@ -189,7 +191,7 @@ func TestInterruptedRotationCanBeRepeated(t *testing.T) {
 	f.connectTo(proxy.ServeHTTP)
 	f.run(ctx, "rotate s3://vault --old @old --new @new", 1, "interrupted; run the command again")
 	loseResponse.Store(true)
-	var report rotationReport
+	var report keycmd.RotationReport
 	f.must(json.Unmarshal([]byte(f.run(t.Context(), "rotate s3://vault --old @old --new @new --json", 0)), &report))
 	if report.Rotated == 0 || report.AlreadyDone == 0 || report.Rotated+report.AlreadyDone != versions || !report.Finished {
 		t.Errorf("the second run: %+v", report)
@@ -216,7 +218,7 @@ func TestKeyCommandsRejectOtherStores(t *testing.T) {
 func TestKeyCommandsRejectInvalidArguments(t *testing.T) {
 	f := newKeyFixture(t)
 	f.connectTo(func(_ http.ResponseWriter, r *http.Request) { t.Errorf("%s %s was sent", r.Method, r.URL) })
-	key, _ := newCustomerKey()
+	key, _ := local.NewCustomerKey()
 	for command, want := range map[string]string{
 		"rotate s3://vault --old @old":                       "--new is required",
 		"rotate s3://vault --old @old --new @old":            "the same key",

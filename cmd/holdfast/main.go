@@ -1,8 +1,7 @@
 // Command holdfast is the Holdfast server and its command-line tools. It runs a storage node
 // (server) or a test server (dev), administers a cluster (admin), and generates keys and secrets.
 //
-// Each command is defined in its own file. The server is implemented in package server, and this
-// package builds its Config from the flags.
+// The commands are implemented in the packages under cli. This package assembles them.
 package main
 
 import (
@@ -14,6 +13,13 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/keycmd"
+	"holdfast/cli/local"
+	"holdfast/cli/offlinecmd"
+	"holdfast/cli/servercmd"
 )
 
 func main() {
@@ -22,30 +28,26 @@ func main() {
 	// Restore the default handler after the first signal, so that a second signal kills the process
 	// immediately.
 	context.AfterFunc(ctx, stop)
-	var errs io.Writer = os.Stderr
-	if isJournalStream(os.Stderr, os.Getenv(envJournal)) {
-		errs = prefixWriter{os.Stderr, journalError}
-	}
-	os.Exit(run(ctx, os.Args[1:], os.Stdout, errs))
+	os.Exit(run(ctx, os.Args[1:], os.Stdout, servercmd.ErrorOutput()))
 }
 
 // run executes the command line args and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	args = trimMinIOCommand(args)
+	args = local.TrimMinIOCommand(args)
 	root := newRootCmd()
 	root.SetArgs(args)
 	root.SetOut(stdout)
 	root.SetErr(stderr)
-	err := checkSubcommand(root, args)
+	err := cmdline.CheckSubcommand(root, args)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
 	}
 	if err != nil {
-		var status exitStatus
+		var status cmdline.ExitStatus
 		if errors.As(err, &status) {
 			return int(status)
 		}
-		printError(stderr, err)
+		display.PrintError(stderr, err)
 		return 1
 	}
 	return 0
@@ -66,10 +68,13 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 		DisableAutoGenTag: true,
 	}
 	root.CompletionOptions.HiddenDefaultCmd = true
-	root.AddCommand(newDevCmd(), newServerCmd(), newAdminCmd(), newKeyCmd(), newSecretCmd(), newRescueCmd(), newAuditCmd(), newDurabilityCmd(), newHealthCmd(), newManCmd(), newVersionCmd())
-	root.AddCommand(newComposeCmd())
+	root.AddCommand(
+		servercmd.NewDevCmd(versionString()), servercmd.NewServerCmd(versionString()), servercmd.NewSecretCmd(),
+		servercmd.NewHealthCmd(), servercmd.NewComposeCmd(), servercmd.NewDurabilityCmd(),
+		newAdminCmd(), keycmd.NewKeyCmd(), offlinecmd.NewRescueCmd(), offlinecmd.NewAuditCmd(), newManCmd(), newVersionCmd(),
+	)
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")
-	improveArgumentErrors(root)
+	cmdline.ImproveArgumentErrors(root)
 	return root
 }

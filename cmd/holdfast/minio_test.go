@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"holdfast/cli/local"
 )
 
 // clearCredentials unsets the variables that hold the root credentials and the cluster secret.
@@ -96,7 +98,7 @@ func TestServerWarnsAboutIgnoredMinIOVariables(t *testing.T) {
 		"MINIO_SERVICE_HOST=canary":          "",
 		"MINIO_PORT=tcp://canary":            "",
 	} {
-		got := strings.Join(envWarnings([]string{variable}, false), "|")
+		got := strings.Join(local.EnvWarnings(newRootCmd(), []string{variable}, false), "|")
 		if got == "" != (want == "") || !strings.Contains(got, want) || strings.Contains(got, "canary") {
 			t.Errorf("%s: %q, want %q", variable, got, want)
 		}

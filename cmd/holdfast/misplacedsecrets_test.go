@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"holdfast/api/admin"
+	"holdfast/cli/servercmd"
 	"holdfast/cluster/diagnostics"
 	"holdfast/erasure"
 	"holdfast/identity/policy"
@@ -53,7 +54,7 @@ func TestServerErrorsOmitMisplacedSecrets(t *testing.T) {
 		"file": {misplacedSecret, "/" + misplacedSecret + "/a+b=", strings.Repeat(misplacedSecret, 100)},
 		"URL":  {"https://admin:" + misplacedSecret + "@127.0.0.1:1", "https://admin:/" + misplacedSecret + "@127.0.0.1:1", "127.0.0.1:1/?token=" + misplacedSecret},
 	}
-	newServerCmd().Flags().VisitAll(func(f *pflag.Flag) {
+	servercmd.NewServerCmd("").Flags().VisitAll(func(f *pflag.Flag) {
 		valueType, _ := pflag.UnquoteUsage(f)
 		switch f.Name {
 		case "bootstrap": // the server starts without this file

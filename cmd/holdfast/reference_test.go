@@ -19,6 +19,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"holdfast/cli/display"
+	"holdfast/cli/servercmd"
+	"holdfast/cli/session"
 	"holdfast/cluster/operations"
 )
 
@@ -33,9 +36,9 @@ func TestReferencePageIsUpToDate(t *testing.T) {
 		"commands": commandRows,
 		"flags":    func(command string) []flagRow { return flagRows(commandFlags(command), nil) },
 		"extra":    func(command, than string) []flagRow { return flagRows(commandFlags(command), commandFlags(than)) },
-		"limit":    func(file, name string) string { return formatCount(evalConstant(t, file, name)) },
+		"limit":    func(file, name string) string { return display.Count(evalConstant(t, file, name)) },
 		"size": func(file, name string) string {
-			return strings.Replace(strings.Replace(formatBytes(evalConstant(t, file, name)), ".00", "", 1), ".0", "", 1)
+			return strings.Replace(strings.Replace(display.Bytes(evalConstant(t, file, name)), ".00", "", 1), ".0", "", 1)
 		},
 		"refusals": func() []errorCodeRow { return errorCodeRows(t) },
 	})
@@ -95,9 +98,9 @@ func commandRows() (rows []commandRow) {
 func commandFlags(command string) *pflag.FlagSet {
 	switch command {
 	case "server":
-		return newServerCmd().Flags()
+		return servercmd.NewServerCmd("").Flags()
 	case "dev":
-		return newDevCmd().Flags()
+		return servercmd.NewDevCmd("").Flags()
 	}
 	return newAdminCmd().PersistentFlags()
 }
@@ -181,7 +184,7 @@ func errorCodeRows(t *testing.T) (rows []errorCodeRow) {
 			t.Fatalf("%s must have a doc comment that starts with its name and a colon", v.Names[0].Name)
 		}
 		f.err = &operations.RejectedError{Code: code, Reason: "no"}
-		var apiErr apiError
+		var apiErr session.APIError
 		if _, out, errs := runAdmin(t, "drive", "remove", "x", "--json"); json.Unmarshal([]byte(out), &apiErr) != nil || apiErr.Code != code {
 			t.Fatalf("%s: %s%s", code, out, errs)
 		}

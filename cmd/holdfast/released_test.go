@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"holdfast/api/admin"
+	"holdfast/cli/local"
 	"holdfast/internal/secret"
 	"holdfast/internal/testsupport/servertest"
 	"holdfast/scripts/stored/set"
@@ -24,60 +25,6 @@ import (
 
 // releasedSets is the directory of data sets written by released versions.
 const releasedSets = "testdata/released"
-
-// TestReleasedDataOpens checks that all data written by any released version is still readable.
-// CONTRIBUTING.md explains how to add the data sets for a new release.
-func TestReleasedDataOpens(t *testing.T) {
-	t.Parallel()
-	sets, err := set.Find(releasedSets)
-	if err != nil || len(sets) < 2 {
-		t.Fatalf("found %q, %v", sets, err)
-	}
-	for _, path := range sets {
-		t.Run(strings.TrimPrefix(path, releasedSets+"/"), func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			s, err := set.Open(path, dir)
-			if err != nil {
-				t.Fatal(err)
-			}
-			checkReleasedAudit(t, s, dir, false)
-			var later []*set.Object // objects written by the current version
-			withReleasedCluster(t, s, dir, func(c *set.Client) error {
-				if err := errors.Join(
-					checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
-					s.Check(t.Context(), c), checkReleasedAccessLog(t.Context(), s, c),
-				); err != nil {
-					return err
-				}
-				for _, u := range s.Uploads {
-					o, err := u.Finish(t.Context(), c)
-					if err != nil {
-						return err
-					}
-					later = append(later, o)
-				}
-				if err := finishUpgrade(t.Context(), c); err != nil { // enables the newer formats and behavior
-					return err
-				}
-				o, err := putSSEC(t.Context(), c, "open", "later", 300_000)
-				later = append(later, o)
-				return err
-			})
-			withReleasedCluster(t, s, dir, func(c *set.Client) error {
-				err := s.Check(t.Context(), c)
-				if s.SchemeChange {
-					err = errors.Join(err, s.FinishSchemeChange(t.Context(), c))
-				}
-				for _, o := range later {
-					err = errors.Join(err, o.Check(t.Context(), c))
-				}
-				return err
-			})
-			checkReleasedAudit(t, s, dir, true)
-		})
-	}
-}
 
 // finishUpgrade finishes the upgrade, retrying until all nodes have learned each other's versions.
 func finishUpgrade(ctx context.Context, c *set.Client) error {
@@ -116,7 +63,7 @@ func withReleasedCluster(t *testing.T, s *set.Set, dir string, fn func(*set.Clie
 	var nodes []*servertest.Process
 	for n, drives := range s.Nodes {
 		f := &servertest.Fixture{Config: server.Config{
-			Address: "127.0.0.1:0", Secret: shared, Root: root, Region: defaultRegion,
+			Address: "127.0.0.1:0", Secret: shared, Root: root, Region: local.DefaultRegion,
 			ReclaimAfter: time.Second, ScrubInterval: -1, DrainTimeout: 5 * time.Second,
 		}}
 		for _, d := range drives {
@@ -170,4 +117,58 @@ func putSSEC(ctx context.Context, c *set.Client, bucket, key string, length int)
 	}
 	sum := sha256.Sum256(content)
 	return &set.Object{Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:])}, nil
+}
+
+// TestReleasedDataOpens checks that all data written by any released version is still readable.
+// CONTRIBUTING.md explains how to add the data sets for a new release.
+func TestReleasedDataOpens(t *testing.T) {
+	t.Parallel()
+	sets, err := set.Find(releasedSets)
+	if err != nil || len(sets) < 2 {
+		t.Fatalf("found %q, %v", sets, err)
+	}
+	for _, path := range sets {
+		t.Run(strings.TrimPrefix(path, releasedSets+"/"), func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			s, err := set.Open(path, dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			checkReleasedAudit(t, s, dir, false)
+			var later []*set.Object // objects written by the current version
+			withReleasedCluster(t, s, dir, func(c *set.Client) error {
+				if err := errors.Join(
+					checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
+					s.Check(t.Context(), c), checkReleasedAccessLog(t.Context(), s, c),
+				); err != nil {
+					return err
+				}
+				for _, u := range s.Uploads {
+					o, err := u.Finish(t.Context(), c)
+					if err != nil {
+						return err
+					}
+					later = append(later, o)
+				}
+				if err := finishUpgrade(t.Context(), c); err != nil { // enables the newer formats and behavior
+					return err
+				}
+				o, err := putSSEC(t.Context(), c, "open", "later", 300_000)
+				later = append(later, o)
+				return err
+			})
+			withReleasedCluster(t, s, dir, func(c *set.Client) error {
+				err := s.Check(t.Context(), c)
+				if s.SchemeChange {
+					err = errors.Join(err, s.FinishSchemeChange(t.Context(), c))
+				}
+				for _, o := range later {
+					err = errors.Join(err, o.Check(t.Context(), c))
+				}
+				return err
+			})
+			checkReleasedAudit(t, s, dir, true)
+		})
+	}
 }

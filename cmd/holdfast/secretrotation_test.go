@@ -25,6 +25,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
+	"holdfast/cli/clustercmd"
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
@@ -237,7 +238,7 @@ func TestClusterSecretRotationUnderLoad(t *testing.T) {
 	}
 	all[2].boot(t) // this node missed the start of the rotation
 	all[2].waitReady(t)
-	if s := waitForSecretStatus(t, int(exitRestartNeeded)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operations.SecretNode) bool { return n.Secret != operations.SecretOld }) {
+	if s := waitForSecretStatus(t, int(clustercmd.ExitRestartNeeded)); !s.Changing || s.Ready || len(s.Nodes) != 4 || slices.ContainsFunc(s.Nodes, func(n operations.SecretNode) bool { return n.Secret != operations.SecretOld }) {
 		t.Errorf("with all nodes on the old secret: %+v", s)
 	}
 	if code, _, errs := runAdmin(t, "secret", "finish"); code != 1 || !strings.Contains(errs, "node1 (old)") || !strings.Contains(errs, "SecretInUse") {
@@ -251,7 +252,7 @@ func TestClusterSecretRotationUnderLoad(t *testing.T) {
 	for _, m := range all[:3] {
 		m.restartWithSecret(t, next)
 	}
-	s := waitForSecretStatus(t, int(exitReadyToFinish))
+	s := waitForSecretStatus(t, int(clustercmd.ExitReadyToFinish))
 	if !s.Ready || s.New != next.Fingerprint() || s.Current != oldSecret.Fingerprint() {
 		t.Errorf("with all nodes on the new secret: %+v", s)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
+	"holdfast/cli/local"
 	"holdfast/erasure"
 	"holdfast/internal/testsupport/servertest"
 )
@@ -76,8 +77,8 @@ func TestSSEKMSMigrationToVault(t *testing.T) {
 	if err := os.WriteFile(token, []byte("a-token-of-the-vault\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	flags := vaultFlags{address: remote.URL, key: "firm", tokenFile: token}
-	if f.Config.Vault, err = flags.config(); err != nil {
+	flags := local.VaultFlags{Address: remote.URL, Key: "firm", TokenFile: token}
+	if f.Config.Vault, err = flags.Config(); err != nil {
 		t.Fatal(err)
 	}
 	r = f.Start(t)
@@ -109,19 +110,5 @@ func TestSSEKMSMigrationToVault(t *testing.T) {
 	_, err = io.ReadAll(got)
 	if e := minio.ToErrorResponse(err); e.StatusCode != http.StatusServiceUnavailable || !strings.Contains(e.Message, "is not configured") {
 		t.Errorf("without the Vault: %d %v", e.StatusCode, err)
-	}
-}
-
-func TestVaultFlagValidation(t *testing.T) {
-	for want, f := range map[string]vaultFlags{
-		"--vault-address is required":   {key: "firm"},
-		"--vault-key":                   {address: "https://127.0.0.1:8200"},
-		"set either --vault-token-file": {address: "https://127.0.0.1:8200", key: "firm"},
-		"must start with https://":      {address: "http://vault.example.org:8200", key: "firm", roleID: "r", secretIDFile: ""},
-		"read the Vault credentials":    {address: "https://127.0.0.1:8200", key: "firm", tokenFile: "/nowhere"},
-	} {
-		if _, err := f.config(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v, want %q", f, err, want)
-		}
 	}
 }

@@ -12,6 +12,11 @@ func layers() [][]string {
 	return [][]string{
 		{"scripts"},
 		{"cmd/holdfast"},
+		{"cli/clustercmd"},
+		{"cli/bucketcmd", "cli/diagnosticcmd", "cli/exchangecmd", "cli/identitycmd", "cli/keycmd", "cli/offlinecmd", "cli/servercmd"},
+		{"cli/session"},
+		{"cli/local"},
+		{"cli/cmdline", "cli/display"},
 		{"server"},
 		{"internal/sim"},
 		{"api/console"},
@@ -66,7 +71,7 @@ func layerOf(dir string) (layer int, entry string) {
 
 // testOnlyPackages lists the packages that only tests may import.
 func testOnlyPackages() []string {
-	return []string{"internal/testsupport/browsertest", "internal/testsupport/slowtest", "internal/sim", "internal/repolint", "internal/testsupport/rpctest", "internal/testsupport/nodetest", "internal/testsupport/servertest", "internal/testsupport/oidctest", "internal/testsupport/sigv4test"}
+	return []string{"internal/testsupport/browsertest", "internal/testsupport/clitest", "internal/testsupport/slowtest", "internal/sim", "internal/repolint", "internal/testsupport/rpctest", "internal/testsupport/nodetest", "internal/testsupport/servertest", "internal/testsupport/oidctest", "internal/testsupport/sigv4test"}
 }
 
 func TestPackagesImportOnlyLayersBelow(t *testing.T) {
@@ -124,7 +129,7 @@ func importBans() []importBan {
 		{in: []string{"exchange"}, pkgs: append(shards, records...), why: "exchange works with objects, and reaches the system group through an interface"},
 		{in: []string{"api"}, pkgs: append(append(shards, records...), "holdfast/cluster", "holdfast/cluster/repair", "holdfast/cluster/rebalance", "holdfast/cluster/formation"),
 			why: "the APIs must go through object and cluster/operations"},
-		{in: []string{"server"}, pkgs: []string{"github.com/spf13/"}, why: "flags are read in cmd/holdfast"},
+		{in: []string{"server"}, pkgs: []string{"github.com/spf13/"}, why: "flags are read in the packages under cli"},
 		{in: []string{"object", "cluster", "meta", "erasure", "seal", "node", "proto", "internal"},
 			except: []string{"internal/telemetry", "internal/listen", "internal/pki", "internal/sim", "seal/kms/vault"},
 			pkgs:   []string{"net/http"}, why: "only api, identity and exchange may use HTTP"},

@@ -19,7 +19,7 @@ func TestExpectedMessagesMatchSource(t *testing.T) {
 		{[]string{"meta/replica"}, []string{gapMessage, leaderMessage}},
 		{[]string{"node/drive"}, []string{replacedMessage, removalReason}},
 		{[]string{"cluster"}, []string{mixedBackupsMessage}},
-		{[]string{"cmd/holdfast"}, []string{importIncompleteMessage}},
+		{[]string{"cli/exchangecmd"}, []string{importIncompleteMessage}},
 		{[]string{"server"}, []string{`json:"` + degradedField + ","}},
 	} {
 		literals := stringLiterals(t, c.dirs)

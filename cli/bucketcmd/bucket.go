@@ -1,0 +1,133 @@
+package bucketcmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/internal/quantity"
+)
+
+func newBucketCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "bucket",
+		Short: "List buckets, show their size, set quotas and restore objects",
+		Long: `Lists the buckets of all accounts, shows a bucket's size, sets its quota, and restores its objects
+to an earlier point in time. For all other bucket settings, use the S3 API.`,
+		Example: `  holdfast admin bucket list
+  holdfast admin bucket usage photos
+  holdfast admin bucket quota photos 500GiB
+  holdfast admin bucket restore photos --to yesterday --dry-run`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(newBucketListCmd(cli), newBucketUsageCmd(cli), newBucketQuotaCmd(cli), newBucketRestoreCmd(cli))
+	return cmd
+}
+
+func newBucketListCmd(cli *session.CLI) *cobra.Command {
+	var prefix string
+	cmd := &cobra.Command{
+		Use: "list", Short: "List the buckets of all accounts",
+		Long:    "Lists the buckets of all accounts, sorted by name, with each owner's canonical ID. With --json,\nprints one JSON object per page of results.",
+		Example: "  holdfast admin bucket list\n  holdfast admin bucket list --prefix photo",
+		Args:    cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			t := display.NewTable("NAME", "OWNER", "CREATED")
+			for args := (url.Values{"prefix": {prefix}}); ; {
+				var page admin.BucketPage
+				if err := s.Client.Get(ctx, "buckets", args, &page); err != nil {
+					return err
+				}
+				if s.JSON {
+					if err := s.PrintJSON(&page); err != nil {
+						return err
+					}
+				}
+				for _, b := range page.Buckets {
+					t.AddRow(b.Name, b.Owner, b.Created.Format(time.DateOnly))
+				}
+				if page.After == "" {
+					break
+				}
+				args.Set("after", page.After)
+			}
+			if s.JSON {
+				return nil
+			}
+			return t.Write(s.Out)
+		}),
+	}
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only list buckets whose names have this `prefix`")
+	return cmd
+}
+
+func newBucketUsageCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "usage BUCKET", Short: "Show the number of objects in a bucket and their size",
+		Long: `Shows the number of objects and versions in a bucket, and their size before encryption and erasure
+coding. The numbers are exact and are returned immediately, even for large buckets. Incomplete
+multipart uploads are shown separately.`,
+		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
+		Args:    cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var u admin.BucketUsage
+			if err := s.Client.Get(ctx, "buckets/usage", url.Values{"name": args}, &u); err != nil {
+				return err
+			}
+			return printBucketUsage(s, &u)
+		}),
+	}
+}
+
+func newBucketQuotaCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "quota BUCKET SIZE|none", Short: "Limit the size of a bucket",
+		Long: `Limits the total size of all versions and incomplete multipart uploads in a bucket, measured before
+encryption and erasure coding. A write that would exceed the quota fails with QuotaExceeded. If the
+bucket is already over the quota, its objects are kept, but new writes fail until it is below the
+quota.
+
+Use "none" to remove the quota.`,
+		Example: "  holdfast admin bucket quota photos 500GiB\n  holdfast admin bucket quota photos none",
+		Args:    cobra.ExactArgs(2),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			size := int64(0)
+			if !strings.EqualFold(args[1], "none") {
+				var err error
+				if size, err = quantity.ParseBytes(args[1]); err != nil {
+					return err
+				}
+				if size == 0 {
+					return fmt.Errorf(`a quota of 0 would block all writes; to remove the quota, use "none"`)
+				}
+			}
+			var u admin.BucketUsage
+			if err := s.Client.Post(ctx, "buckets/quota", url.Values{"name": args[:1], "bytes": {strconv.FormatInt(size, 10)}}, &u); err != nil {
+				return err
+			}
+			return printBucketUsage(s, &u)
+		}),
+	}
+}
+
+func printBucketUsage(s *session.Session, u *admin.BucketUsage) error {
+	if s.JSON {
+		return s.PrintJSON(u)
+	}
+	quota := "none"
+	if u.Quota > 0 {
+		quota = fmt.Sprintf("%s, %.1f %% used", display.Bytes(u.Quota), 100*float64(u.Bytes+u.UploadBytes)/float64(u.Quota))
+	}
+	_, err := io.WriteString(s.Out, fmt.Sprintf("bucket          %s\nobjects         %s\nversions        %s\ndelete markers  %s\nbytes           %s\nupload bytes    %s\nquota           %s\n",
+		u.Name, display.Count(u.Objects), display.Count(u.Versions), display.Count(u.DeleteMarkers), display.Bytes(u.Bytes), display.Bytes(u.UploadBytes), quota))
+	return err
+}

@@ -1,0 +1,236 @@
+package bucketcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/csv"
+	"errors"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+)
+
+// UsageRow holds the storage usage of a bucket or an account.
+type UsageRow struct {
+	Bucket        string `json:"bucket,omitempty"`
+	Buckets       int    `json:"buckets,omitempty"` // set only for accounts
+	Account       string `json:"account"`           // account name
+	AccountID     string `json:"account_id"`
+	Objects       int64  `json:"objects"`
+	Versions      int64  `json:"versions"`
+	DeleteMarkers int64  `json:"delete_markers"`
+	Bytes         int64  `json:"bytes"`
+	UploadBytes   int64  `json:"upload_bytes"` // size of incomplete multipart uploads; not included in Bytes
+	Quota         int64  `json:"quota_bytes,omitempty"`
+	// Growth is the change in size over the last 30 days, in bytes. It is measured from the oldest
+	// sample in that period, and is nil if unknown.
+	Growth *int64 `json:"grown_bytes,omitempty"`
+}
+
+func newUsageCmd(cli *session.CLI) *cobra.Command {
+	var prefix string
+	var byAccount, byUser, asCSV bool
+	cmd := &cobra.Command{
+		Use:   "usage",
+		Short: "Show storage usage by bucket, account or user",
+		Long: `Shows the number of objects and versions in each bucket, and their size before encryption and
+erasure coding, largest bucket first. The numbers are exact. Also shows the growth over the last 30
+days, and when the cluster will be full at that rate.
+
+UPLOADS is the size of incomplete multipart uploads. It is not included in SIZE, but counts toward
+the quota.
+
+--by-user groups objects by the user, role or root user that stored them. A multipart upload is
+attributed to the user who started it. The user is unknown for objects that were replicated,
+imported, or stored before version 0.3.0.`,
+		Example: `  holdfast admin usage
+  holdfast admin usage --by-account
+  holdfast admin usage --by-user --prefix backup-
+  holdfast admin usage --csv > usage.csv`,
+		Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			if asCSV && s.JSON {
+				return errors.New("use --csv or --json, not both")
+			}
+			if byUser && byAccount {
+				return errors.New("use --by-user or --by-account, not both")
+			}
+			if byUser {
+				return printUserUsage(ctx, s, prefix, asCSV)
+			}
+			rows, err := fetchUsageRows(ctx, s, prefix)
+			if err != nil {
+				return err
+			}
+			g, err := fetchGrowth(ctx, s, rows, prefix)
+			if err != nil {
+				return err
+			}
+			if byAccount {
+				rows = sumByAccount(rows)
+			}
+			slices.SortFunc(rows, func(a, b UsageRow) int {
+				return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.AccountID, b.AccountID))
+			})
+			switch {
+			case s.JSON:
+				return s.PrintJSON(struct {
+					Usage  []UsageRow   `json:"usage"`
+					Growth *UsageGrowth `json:"growth,omitempty"`
+				}{rows, g})
+			case asCSV:
+				return writeUsageCSV(s, rows, byAccount)
+			}
+			if err := printUsageTable(s, rows, byAccount); err != nil {
+				return err
+			}
+			return g.print(s.Out)
+		}),
+	}
+	cmd.Flags().StringVar(&prefix, "prefix", "", "only include buckets whose names have this `prefix`")
+	cmdline.BoolVar(cmd.Flags(), &byAccount, "by-account", false, "show totals per account")
+	cmdline.BoolVar(cmd.Flags(), &byUser, "by-user", false, "show totals per user")
+	cmdline.BoolVar(cmd.Flags(), &asCSV, "csv", false, "print CSV")
+	return cmd
+}
+
+func fetchAccounts(ctx context.Context, s *session.Session) ([]admin.Account, error) {
+	var known struct {
+		Accounts []admin.Account `json:"accounts"`
+	}
+	err := s.Client.Get(ctx, "accounts", nil, &known)
+	return known.Accounts, err
+}
+
+// forEachBucketUsage fetches all pages of bucket usage and calls fn for each bucket.
+func forEachBucketUsage(ctx context.Context, s *session.Session, args url.Values, fn func(*admin.OwnedUsage)) error {
+	for {
+		var page admin.UsagePage
+		if err := s.Client.Get(ctx, "usage", args, &page); err != nil {
+			return err
+		}
+		for i := range page.Buckets {
+			fn(&page.Buckets[i])
+		}
+		if page.After == "" {
+			return nil
+		}
+		args.Set("after", page.After)
+	}
+}
+
+func fetchUsageRows(ctx context.Context, s *session.Session, prefix string) ([]UsageRow, error) {
+	accounts, err := fetchAccounts(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	owners := map[string]admin.Account{}
+	for _, a := range accounts {
+		owners[a.Canonical] = a
+	}
+	rows := []UsageRow{}
+	err = forEachBucketUsage(ctx, s, url.Values{"prefix": {prefix}}, func(b *admin.OwnedUsage) {
+		owner := owners[b.Owner]
+		rows = append(rows, UsageRow{
+			Bucket: b.Name, Account: owner.Name, AccountID: owner.ID, Objects: b.Objects, Versions: b.Versions, DeleteMarkers: b.DeleteMarkers, Bytes: b.Bytes, Quota: b.Quota,
+			UploadBytes: b.UploadBytes,
+		})
+	})
+	return rows, err
+}
+
+// sumByAccount aggregates per-bucket rows into one row per account.
+func sumByAccount(rows []UsageRow) []UsageRow {
+	sums := map[string]*UsageRow{}
+	for _, r := range rows {
+		sum := sums[r.AccountID]
+		if sum == nil {
+			sum = &UsageRow{Account: r.Account, AccountID: r.AccountID}
+			sums[r.AccountID] = sum
+		}
+		sum.Buckets++
+		sum.Objects += r.Objects
+		sum.Versions += r.Versions
+		sum.DeleteMarkers += r.DeleteMarkers
+		sum.Bytes += r.Bytes
+		sum.UploadBytes += r.UploadBytes
+		if sum.Buckets == 1 {
+			sum.Growth = new(int64)
+		}
+		if sum.Growth != nil && r.Growth != nil {
+			*sum.Growth += *r.Growth
+		} else {
+			sum.Growth = nil // the total is unknown if any bucket's growth is unknown
+		}
+	}
+	all := make([]UsageRow, 0, len(sums))
+	for _, sum := range sums {
+		all = append(all, *sum)
+	}
+	return all
+}
+
+func printUsageTable(s *session.Session, rows []UsageRow, byAccount bool) error {
+	head, name := "BUCKET", func(r *UsageRow) string { return r.Bucket }
+	if byAccount {
+		head, name = ">BUCKETS", func(r *UsageRow) string { return strconv.Itoa(r.Buckets) }
+	}
+	t := display.NewTable(head, "ACCOUNT", ">OBJECTS", ">VERSIONS", ">DELETE MARKERS", ">SIZE", ">GROWTH", ">QUOTA", ">UPLOADS")
+	var sum UsageRow
+	for i := range rows {
+		r := &rows[i]
+		quota := "-"
+		if r.Quota > 0 {
+			quota = display.Bytes(r.Quota)
+		}
+		t.AddRow(name(r), r.Account, display.Count(r.Objects), display.Count(r.Versions), display.Count(r.DeleteMarkers), display.Bytes(r.Bytes), formatGrowth(r.Growth), quota,
+			display.Bytes(r.UploadBytes))
+		sum.UploadBytes += r.UploadBytes
+		sum.Buckets += max(1, r.Buckets)
+		sum.Objects, sum.Versions, sum.DeleteMarkers, sum.Bytes = sum.Objects+r.Objects, sum.Versions+r.Versions, sum.DeleteMarkers+r.DeleteMarkers, sum.Bytes+r.Bytes
+	}
+	total := "total"
+	if byAccount {
+		total = strconv.Itoa(sum.Buckets)
+	}
+	t.AddRow(total, "all", display.Count(sum.Objects), display.Count(sum.Versions), display.Count(sum.DeleteMarkers), display.Bytes(sum.Bytes), "", "", display.Bytes(sum.UploadBytes))
+	return t.Write(s.Out)
+}
+
+func writeUsageCSV(s *session.Session, rows []UsageRow, byAccount bool) error {
+	w := csv.NewWriter(s.Out)
+	first := "bucket"
+	if byAccount {
+		first = "buckets"
+	}
+	// errors are reported by w.Error below
+	_ = w.Write([]string{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes", "upload_bytes"})
+	for _, r := range rows {
+		name := r.Bucket
+		if byAccount {
+			name = strconv.Itoa(r.Buckets)
+		}
+		n := func(v int64) string { return strconv.FormatInt(v, 10) }
+		// errors are reported by w.Error below
+		_ = w.Write([]string{escapeCSVFormula(name), escapeCSVFormula(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)})
+	}
+	w.Flush()
+	return w.Error()
+}
+
+// escapeCSVFormula prefixes text with a single quote if a spreadsheet would otherwise interpret it
+// as a formula.
+func escapeCSVFormula(text string) string {
+	if text != "" && strings.ContainsRune("=+-@\t\r", rune(text[0])) {
+		return "'" + text
+	}
+	return text
+}

@@ -1,0 +1,176 @@
+package clustercmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/operations"
+)
+
+func newRebalanceCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "rebalance",
+		Short: "Monitor, pause and throttle data movement between drives",
+		Long: `The cluster moves data when drives are added or drained. It moves as little as possible, and you can
+limit the rate. The limit also applies to re-encoding after a scheme change, but not to repairs.`,
+		Example: `  holdfast admin rebalance status --watch
+  holdfast admin rebalance rate 200MiB
+  holdfast admin rebalance pause`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(
+		newTaskStatusCmd(cli, "rebalance", "Show the progress of data movement", printRebalance),
+		newSettingCmd(cli, "pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
+		newSettingCmd(cli, "resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
+		newRebalanceRateCmd(cli),
+	)
+	return cmd
+}
+
+// newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
+// scrub). The subcommand prints its output with printFn and supports --watch.
+func newTaskStatusCmd(cli *session.CLI, task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
+	var watch bool
+	cmd := &cobra.Command{
+		Use:     "status",
+		Short:   short,
+		Long:    short + ".\nShows totals for all nodes that respond. With --json, prints the full cluster status.",
+		Example: "  holdfast admin " + task + " status\n  holdfast admin " + task + " status --watch\n  holdfast admin " + task + " status --json | jq ." + task,
+		Args:    cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			return showStatus(ctx, s, watch, printFn)
+		}),
+	}
+	cmdline.BoolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
+	return cmd
+}
+
+// newSettingCmd returns a command that takes no arguments and changes a cluster setting.
+func newSettingCmd(cli *session.CLI, use, short, example, path, long string) *cobra.Command {
+	return &cobra.Command{
+		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			return updateSetting(ctx, s, path, nil)
+		}),
+	}
+}
+
+func newRebalanceRateCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use:   "rate BYTES-PER-SECOND",
+		Short: "Limit the rate at which each node moves data",
+		Long: `Sets the maximum number of bytes per second that each node moves, for example 200MiB, 200MB or
+"default". Takes effect immediately. A lower rate leaves more disk and network bandwidth for
+clients.`,
+		Example: `  holdfast admin rebalance rate 200MiB
+  holdfast admin rebalance rate default`,
+		Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(rateSetter("rebalance/rate")),
+	}
+}
+
+// rateSetter returns a command function that changes the rate setting at path to the value of the
+// command's argument.
+func rateSetter(path string) func(context.Context, *session.Session, []string) error {
+	return func(ctx context.Context, s *session.Session, args []string) error {
+		n, err := cmdline.ParseRate(args[0])
+		if err != nil {
+			return err
+		}
+		return updateSetting(ctx, s, path, url.Values{"bytes_per_second": {strconv.FormatInt(n, 10)}})
+	}
+}
+
+// updateSetting changes a cluster setting and prints the resulting settings.
+func updateSetting(ctx context.Context, s *session.Session, path string, args url.Values) error {
+	var settings operations.Settings
+	if err := s.Client.Post(ctx, path, args, &settings); err != nil {
+		return err
+	}
+	if s.JSON {
+		return s.PrintJSON(&settings)
+	}
+	if strings.HasPrefix(path, "scrub/") {
+		fmt.Fprintf(s.Out, "Scrub  %s\n", formatScrubSettings(&settings))
+		return nil
+	}
+	rate, after := "default", "default"
+	if settings.RebalanceRate > 0 {
+		rate = display.Rate(settings.RebalanceRate) + " per node"
+	}
+	if settings.RepairAfterSeconds > 0 {
+		after = display.Duration(time.Duration(settings.RepairAfterSeconds) * time.Second)
+	}
+	state := "on"
+	if settings.Paused {
+		state = `PAUSED; run "holdfast admin rebalance resume" to continue`
+	}
+	fmt.Fprintf(s.Out, "Data movement  %s\nRate limit     %s\nRepair after   %s\n", state, rate, after)
+	fmt.Fprintf(s.Out, "Repair limit   %s\n", formatRepairLimit(settings.RepairRate))
+	return nil
+}
+
+func formatRebalanceSummary(status *operations.RebalanceStatus) string {
+	switch {
+	case status.Paused:
+		return "PAUSED; " + display.Plural(status.LeftShards, "shard") + " to move"
+	case status.LeftShards == 0 && !status.Surveyed:
+		return "calculating"
+	case status.LeftShards == 0 && status.LeftReplicas == 0:
+		return "nothing to move"
+	}
+	text := fmt.Sprintf("%s (%s) to move", display.Plural(status.LeftShards, "shard"), display.Bytes(status.LeftBytes))
+	if status.LeftReplicas > 0 {
+		text += ", " + display.Plural(status.LeftReplicas, "metadata replica")
+	}
+	if status.BytesPerSecond > 0 && status.LeftBytes > 0 {
+		text += fmt.Sprintf(", %s, about %s left", display.Rate(status.BytesPerSecond), display.Duration(time.Duration(status.EtaSeconds)*time.Second))
+	}
+	return text
+}
+
+func printRebalance(w io.Writer, s *operations.Status) error {
+	r := &s.Rebalance
+	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, display.Printable(text)) }
+	line("Rebalance", formatRebalanceSummary(r))
+	rate := "at most " + display.Rate(r.LimitPerNode) + " per node"
+	if r.LimitDefault {
+		rate += " (default)"
+	}
+	line("Rate", rate)
+	if total := r.MovedBytes + r.LeftBytes; r.LeftShards > 0 && total > 0 {
+		line("Done", fmt.Sprintf("%.0f%%: %s of %s", 100*float64(r.MovedBytes)/float64(total), display.Bytes(r.MovedBytes), display.Bytes(total)))
+	}
+	moved := fmt.Sprintf("%s (%s) and %s", display.Plural(r.MovedShards, "shard"), display.Bytes(r.MovedBytes), display.Plural(r.MovedReplicas, "metadata replica"))
+	if r.LeastBytes > 0 {
+		moved += fmt.Sprintf("; the minimum for this change is %s", display.Bytes(r.LeastBytes))
+	}
+	line("Moved", moved)
+	if r.WaitingShards > 0 {
+		line("Waiting", display.Plural(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
+	}
+	if !r.Surveyed {
+		line("", "incomplete: some nodes are still calculating")
+	}
+	t := display.NewTable("DRIVE", "NODE", "PATH", ">SHARDS", ">LEFT")
+	for i := range s.Drives {
+		if d := &s.Drives[i]; d.State == operations.StateDraining {
+			t.AddRow(display.ShortID(d.ID), display.OrDash(d.NodeName), d.Path, display.Count(d.Shards), formatDrainRemaining(d))
+		}
+	}
+	if len(t.Rows) == 0 {
+		return nil
+	}
+	fmt.Fprintf(w, "\nDraining drives\n")
+	return t.Write(w)
+}

@@ -1,0 +1,129 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/metabackup"
+	"holdfast/cluster/operations"
+)
+
+// backupIdleTimeout is how long the backup command waits while no node is working on the backup.
+const backupIdleTimeout = 90 * time.Second
+
+func newMetadataCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:     "metadata",
+		Short:   "Back up the metadata",
+		Long:    `The metadata holds the names of all objects, their sealed keys, and the contents of small objects.`,
+		Example: "  holdfast admin metadata backup",
+		Args:    cobra.NoArgs,
+	}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "backup",
+		Short: "Write a metadata backup to the data drives now",
+		Long: `Writes a snapshot of every metadata group to up to three data drives, and shows the progress. The
+cluster also does this once a day, and keeps the last two backups. "holdfast rescue" and "holdfast
+admin revive" use them if the metadata is lost. If you interrupt the command, the backup continues.
+
+Exit status: 0 if every group was backed up with all its copies; 1 otherwise.`,
+		Example: "  holdfast admin metadata backup",
+		Args:    cobra.NoArgs,
+		RunE:    cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error { return backUpMetadata(ctx, s) }),
+	})
+	return cmd
+}
+
+func backUpMetadata(ctx context.Context, s *session.Session) error {
+	var request metabackup.Request
+	if err := s.Client.Post(ctx, "metadata/backup", nil, &request); err != nil {
+		return err
+	}
+	line := s.NewProgressLine()
+	defer line.Finish()
+	lastActive, lastText, confirming := time.Now(), "", false
+	return s.WaitUntil(ctx, func(st *operations.Status) (bool, error) {
+		if st.Backup == nil {
+			return true, errors.New("this node does not report metadata backups; upgrade it, or use another --endpoint")
+		}
+		text, done, err := checkBackupProgress(st.Backup, request.Time)
+		if st.Backup.Running || text != lastText {
+			lastActive, lastText = time.Now(), text
+		}
+		// The nodes report at slightly different times, so a copy may be missing from one status.
+		if confirming = err != nil && !confirming; confirming {
+			done, err = false, nil
+		}
+		if !done && time.Since(lastActive) > backupIdleTimeout {
+			done, err = true, errors.New(`the backup has stopped, because a group has no leader or a node restarted; `+
+				`check "holdfast admin status" and run the command again`)
+		}
+		if s.JSON {
+			return done, errors.Join(s.PrintJSON(st.Backup), err)
+		}
+		line.Show(text)
+		return done, err
+	})
+}
+
+// checkBackupProgress describes the backup that was requested at the given time. Once the backup is
+// done, it returns an error if any copy is missing.
+func checkBackupProgress(b *metabackup.Status, requested time.Time) (text string, done bool, err error) {
+	var saved, failed int
+	var size int64
+	for _, g := range b.Groups {
+		switch {
+		case g.Failure != nil && !g.Failure.Time.Before(requested):
+			failed++
+			err = cmp.Or(err, fmt.Errorf("cannot back up metadata group %d: %s", g.Number, g.Failure.Error))
+		case !g.Last.Before(requested):
+			saved, size = saved+1, size+g.Bytes
+		default:
+			size += g.WrittenBytes
+		}
+	}
+	text = fmt.Sprintf("Backed up %d of %s, %s", saved, display.Plural(len(b.Groups), "metadata group"), display.Bytes(size))
+	if b.Running || len(b.Groups) == 0 || saved+failed < len(b.Groups) {
+		return text, false, nil
+	}
+	if err == nil && b.Copies < b.WantedCopies {
+		err = fmt.Errorf("some groups have only %d of %d copies, because data drives are offline, draining, failing or nearly full; "+
+			`check "holdfast admin status" and run the command again`, b.Copies, b.WantedCopies)
+	}
+	return text, true, err
+}
+
+// formatBackupSummary describes the metadata backups in one line.
+func formatBackupSummary(b *metabackup.Status) string {
+	text := fmt.Sprintf("metadata as of %s, %d of %d copies", display.Timestamp(b.Last), b.Copies, b.WantedCopies)
+	switch {
+	case b.Oldest.IsZero():
+		text = "no metadata backup on the reachable drives"
+	case b.Last.IsZero():
+		text = "some metadata groups have no backup on the reachable drives"
+	}
+	switch {
+	case b.Disabled != "":
+		text += "; " + b.Disabled
+	case b.Overdue:
+		text = "OVERDUE: " + text
+	case b.Last.IsZero() && !b.Running:
+		text += "; one is scheduled"
+	}
+	if b.Running {
+		text += "; running"
+	}
+	for _, g := range b.Groups {
+		if g.Failure != nil {
+			return text + fmt.Sprintf("; the last attempt FAILED for group %d: %s", g.Number, g.Failure.Error)
+		}
+	}
+	return text
+}

@@ -1,0 +1,242 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/operations"
+)
+
+func newScrubCmd(cli *session.CLI) *cobra.Command {
+	var wait, deep bool
+	run := cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error { return startScrub(ctx, s, deep, wait) })
+	flags := func(c *cobra.Command) {
+		cmdline.BoolVar(c.Flags(), &deep, "deep", false, "also read every object, except SSE-C objects, and verify its checksum")
+		cmdline.BoolVar(c.Flags(), &wait, "wait", false, "show progress and wait until the scrub is complete")
+	}
+	cmd := &cobra.Command{
+		Use:   "scrub",
+		Short: "Verify all stored data",
+		Long: `A scrub reads and verifies every shard, checks that the shards of each object are consistent, and
+rebuilds any that are corrupt or missing. Each node runs a scrub every --scrub-interval, and resumes
+an interrupted scrub five minutes after a restart. Use these commands to start, pause or throttle it.
+
+Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
+inconsistent; 0 otherwise.`,
+		Example: `  holdfast admin scrub start --wait
+  holdfast admin scrub --deep
+  holdfast admin scrub status
+  holdfast admin scrub rate 100MiB`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if !deep && !wait {
+				return cmd.Help()
+			}
+			return run(cmd, args)
+		},
+	}
+	flags(cmd)
+	start := &cobra.Command{
+		Use:   "start",
+		Short: "Start a scrub on all nodes",
+		Long: `Starts a scrub on every node, replacing a periodic scrub in progress. With --wait, the command shows
+progress until all nodes have finished. If you interrupt the command, the scrub continues.
+
+With --deep, the scrub also uses object checksums to identify corrupt shards when comparing the
+shards is inconclusive. For SSE-C objects, this happens when a client reads them.
+
+Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
+inconsistent; 0 otherwise.`,
+		Example: "  holdfast admin scrub start\n  holdfast admin scrub start --deep --wait",
+		Args:    cobra.NoArgs,
+		RunE:    run,
+	}
+	flags(start)
+	cmd.AddCommand(start, newTaskStatusCmd(cli, "scrub", "Show scrub progress and when the last scrub finished", printScrub), newScrubRateCmd(cli),
+		newSettingCmd(cli, "pause", "Pause scrubbing", "scrub pause", "scrub/pause", "Pauses periodic and requested scrubs on all nodes until you run \"holdfast admin scrub resume\".\nRepairs continue."),
+		newSettingCmd(cli, "resume", "Resume scrubbing", "scrub resume", "scrub/resume", "Resumes the scrubs from where they were paused."))
+	return cmd
+}
+
+func newScrubRateCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use:   "rate BYTES-PER-SECOND",
+		Short: "Limit the rate at which a scrub reads each drive",
+		Long: `Sets the maximum number of bytes per second that a scrub reads from each drive, for example 100MiB.
+Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if that is needed to
+read the fullest drive in half of --scrub-interval.`,
+		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
+		Args:    cobra.ExactArgs(1),
+		RunE:    cli.WithSession(rateSetter("scrub/rate")),
+	}
+}
+
+func formatScrubSettings(s *operations.Settings) string {
+	switch {
+	case s.ScrubPaused:
+		return `PAUSED; run "holdfast admin scrub resume" to continue`
+	case s.ScrubRate > 0:
+		return "on, at most " + display.Rate(s.ScrubRate) + " per drive"
+	}
+	return "on, at the default rate"
+}
+
+func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error {
+	var started operations.StartResult
+	var q url.Values
+	if deep {
+		q = url.Values{"deep": {"true"}}
+	}
+	if err := s.Client.Post(ctx, "scrub", q, &started); err != nil {
+		return err
+	}
+	if s.JSON && !wait {
+		return s.PrintJSON(&started)
+	}
+	if !s.JSON {
+		fmt.Fprintf(s.Out, "A scrub is running on %s.\n", display.Plural(len(started.Nodes), "node"))
+		if started.Paused {
+			fmt.Fprintln(s.Out, `Note: scrubbing is paused; run "holdfast admin scrub resume" to continue`)
+		}
+		for _, n := range started.Failed {
+			fmt.Fprintln(s.Out, "Note: no scrub on", n)
+		}
+	}
+	if !wait {
+		return nil
+	}
+	line := s.NewProgressLine()
+	defer line.Finish()
+	var speed display.RateEstimator
+	return s.WaitUntil(ctx, func(st *operations.Status) (bool, error) {
+		var failed error
+		if !st.Scrub.Running {
+			failed = errors.Join(checkScrubComplete(st, &started), checkScrubCorruption(&st.Scrub.ScrubFindings, deep))
+		}
+		if s.JSON {
+			return !st.Scrub.Running, errors.Join(s.PrintJSON(&st.Scrub), failed)
+		}
+		text := formatScrubSummary(&st.Scrub)
+		left := st.Scrub.Total - st.Scrub.Done
+		if rate, known := speed.Observe(st.At, left); known && st.Scrub.Running && left > 0 {
+			text += fmt.Sprintf(", %s shards/s, about %s left", display.Count(int64(rate)), display.Duration(display.EstimateTimeLeft(left, rate)))
+		}
+		line.Show(text)
+		return !st.Scrub.Running, failed
+	})
+}
+
+// checkScrubComplete returns an error if a finished scrub did not cover all data.
+func checkScrubComplete(st *operations.Status, started *operations.StartResult) error {
+	switch r := &st.Scrub; {
+	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
+		return errors.New("cannot compare shards on nodes running version 0.2.0; upgrade all nodes and run the scrub again")
+	case r.Incomplete:
+		return errors.New("scrub incomplete: a drive was unresponsive or its metadata was being repaired " +
+			`(see its node's log); run the scrub again when "holdfast admin status" shows all drives online`)
+	case len(r.Nodes) < len(started.Nodes):
+		return errors.New("a node stopped responding before its scrub finished; run the scrub again when all nodes are back online")
+	case r.Oldest.IsZero():
+		return errors.New("scrub interrupted by a node restart; wait five minutes for the scrub to resume, or run it again")
+	case len(started.Failed) > 0:
+		return fmt.Errorf("cannot start the scrub on %s; try again when all nodes are reachable", display.Plural(len(started.Failed), "node"))
+	}
+	return nil
+}
+
+// checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
+// automatically.
+func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
+	var damaged, undecided error
+	if findings.DamagedObjects > 0 {
+		damaged = fmt.Errorf("the last deep scrub found %s; restore or delete the objects listed in the node logs",
+			display.Plural(findings.DamagedObjects, "corrupt object"))
+	}
+	if findings.Undecided > 0 {
+		advice := `run "holdfast admin scrub --deep --wait" to identify the corrupt shards using object checksums`
+		if deep {
+			advice = "read the SSE-C objects with their keys (they are listed in the node logs), enable disabled KMS keys, " +
+				"and complete or abort incomplete multipart uploads, then run the scrub again"
+		}
+		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", display.Plural(findings.Undecided, "object"), advice)
+	}
+	return errors.Join(damaged, undecided)
+}
+
+func formatScrubSummary(status *operations.ScrubStatus) string {
+	findings := ""
+	if status.Damaged > 0 {
+		findings = "; " + display.Plural(status.Damaged, "shard") + " found corrupt or missing since the nodes started"
+	}
+	if status.SilentlyCorrupt > 0 {
+		findings += fmt.Sprintf(" (%s with silent corruption)", display.Count(status.SilentlyCorrupt))
+	}
+	if status.Undecided > 0 {
+		findings += "; " + display.Plural(status.Undecided, "object") + " with inconsistent shards"
+	}
+	if status.ReadObjects > 0 {
+		findings += "; " + display.Plural(status.ReadObjects, "object") + " read"
+	}
+	if status.DamagedObjects > 0 {
+		findings += "; " + display.Plural(status.DamagedObjects, "object") + " corrupt (see the node logs)"
+	}
+	if status.ClosedObjects > 0 {
+		findings += "; " + display.Plural(status.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
+	}
+	if status.UnreadObjects > 0 {
+		findings += "; " + display.Plural(status.UnreadObjects, "object") + " could not be read"
+	}
+	if status.Unread > 0 {
+		findings += "; " + display.Plural(status.Unread, "shard") + " could not be read"
+	}
+	switch {
+	case status.Paused:
+		return `PAUSED; run "holdfast admin scrub resume" to continue` + findings
+	case status.Running && status.Total > 0:
+		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", display.Count(status.Done), display.Count(status.Total), min(99, 100*float64(status.Done)/float64(status.Total))) + findings
+	case status.Running:
+		return "running" + findings
+	case status.Incomplete:
+		return "finished, but some data could not be read: run it again when all drives are reachable" + findings
+	case status.Oldest.IsZero():
+		return "not yet completed on all nodes since they started" + findings
+	}
+	return "completed on all nodes, last at " + display.Timestamp(status.Oldest) + findings
+}
+
+func printScrub(w io.Writer, s *operations.Status) error {
+	fmt.Fprintf(w, "%-12s%s\n", "Scrub", formatScrubSummary(&s.Scrub))
+	if limit := s.Scrub.LimitPerDrive; limit > 0 {
+		rate := "at most " + display.Rate(limit) + " per drive"
+		if s.Scrub.LimitDefault {
+			rate += " (default)"
+		}
+		fmt.Fprintf(w, "%-12s%s\n", "Rate", rate)
+	}
+	t := display.NewTable("NODE", "STATE", ">DONE", ">SHARDS", ">DAMAGED", "TIME LEFT", "LAST COMPLETED")
+	for _, n := range s.Scrub.Nodes {
+		state, done, left, last := "idle", "-", "-", "none since startup"
+		if n.Running {
+			state, done = "running", display.Count(n.Done)
+			if took := s.At.Sub(n.Began); n.Done > 0 && took > 0 {
+				left = "about " + display.Duration(display.EstimateTimeLeft(max(0, n.Total-n.Done), float64(n.Done)/took.Seconds()))
+			}
+		}
+		if !n.Last.IsZero() {
+			last = display.Timestamp(n.Last)
+		}
+		t.AddRow(display.OrDash(n.Name), state, done, display.Count(n.Total), display.Count(n.Damaged), left, last)
+	}
+	fmt.Fprintln(w)
+	return t.Write(w)
+}

@@ -1,0 +1,165 @@
+package clustercmd
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"net/url"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/operations"
+	"holdfast/internal/keyfile"
+	"holdfast/internal/secret"
+)
+
+// Exit statuses of "holdfast admin secret status" during a rotation. Status 0 means that no
+// rotation is in progress.
+const (
+	ExitReadyToFinish cmdline.ExitStatus = 2 // every node has the new secret
+	ExitRestartNeeded cmdline.ExitStatus = 3 // some nodes still need the new secret
+)
+
+func newSecretCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "secret",
+		Short: "Rotate the cluster secret",
+		Long: `Rotates the secret that all nodes share, without downtime:
+
+  1. Run "holdfast admin secret rotate new.secret". The cluster now accepts both secrets.
+  2. Restart the nodes one at a time with the new secret.
+  3. Run "holdfast admin secret status" to see which nodes still have the old secret.
+  4. Run "holdfast admin secret finish". The cluster now rejects the old secret.
+
+Until step 4, anyone with the old secret can still join the cluster. Stored data is not
+re-encrypted.`,
+		Example: `  holdfast admin secret rotate new.secret
+  holdfast admin secret status
+  holdfast admin secret finish`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(newSecretStatusCmd(cli), newSecretRotateCmd(cli),
+		newSecretEndRotationCmd(cli, "finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
+explain what to do. Fails if any node is unreachable or is still configured with the old secret.
+
+Temporary credentials (STS) remain valid until they expire, which takes at most 36 hours. If the old
+secret has leaked, use --end-sessions, because anyone who has the secret can forge temporary
+credentials.`,
+			"finish even if nodes are unreachable or have the old secret; the cluster rejects them until they restart with the new one"),
+		newSecretEndRotationCmd(cli, "cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
+any node is unreachable or is already configured with the new secret.`,
+			"cancel even if nodes are unreachable or have the new secret; the cluster rejects them until they restart with the old one"),
+	)
+	return cmd
+}
+
+func newSecretStatusCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "status", Short: "Show which secret each node has",
+		Long: `Shows the fingerprint of the secret that each node is configured with, and the next step.
+
+Exit status:
+  0  The cluster accepts only one secret. You can delete the old one.
+  1  The command failed.
+  2  All nodes have the new secret. Run "holdfast admin secret finish".
+  3  Some nodes still need to be restarted with the new secret.`,
+		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
+		Args:    cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var st operations.SecretStatus
+			if err := s.Client.Get(ctx, "secret", nil, &st); err != nil {
+				return err
+			}
+			if err := printSecretStatus(s, &st); err != nil {
+				return err
+			}
+			switch {
+			case st.Changing && st.Ready:
+				return ExitReadyToFinish
+			case st.Changing:
+				return ExitRestartNeeded
+			}
+			return nil
+		}),
+	}
+}
+
+func newSecretRotateCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "rotate FILE", Short: "Accept a new secret in addition to the current one",
+		Long: `Reads the new secret from FILE. If FILE does not exist, it is created with a random secret and mode
+0600. Copy the file to every node, and keep a copy in a safe place.
+
+If restarting all nodes takes longer than a week, run the command again. It is safe to repeat.`,
+		Example: "  holdfast admin secret rotate new.secret",
+		Args:    cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			next, created, err := secret.LoadOrCreate(args[0], rand.Reader)
+			if err != nil {
+				return err
+			}
+			text, err := keyfile.ReadLine(args[0])
+			if err != nil {
+				return err
+			}
+			var st operations.SecretStatus
+			if err := s.Client.PostSecret(ctx, "secret/rotate", nil, text, &st); err != nil {
+				return err
+			}
+			if !s.JSON {
+				if created {
+					fmt.Fprintf(s.Out, "Created a new secret in %s.\n", args[0])
+				}
+				fmt.Fprintf(s.Out, "The cluster now accepts the secret in %s (fingerprint %s) and the current one.\n\n", args[0], next.Fingerprint())
+			}
+			return printSecretStatus(s, &st)
+		}),
+	}
+}
+
+func newSecretEndRotationCmd(cli *session.CLI, verb, short, long, forceHelp string) *cobra.Command {
+	var force, endSessions bool
+	cmd := &cobra.Command{
+		Use: verb, Short: short, Long: long, Example: "  holdfast admin secret " + verb, Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var st operations.SecretStatus
+			args := url.Values{"force": {strconv.FormatBool(force)}}
+			if endSessions {
+				args.Set("end_sessions", "true")
+			}
+			if err := s.Client.Post(ctx, "secret/"+verb, args, &st); err != nil {
+				return err
+			}
+			return printSecretStatus(s, &st)
+		}),
+	}
+	cmdline.BoolVar(cmd.Flags(), &force, "force", false, forceHelp)
+	if verb == "finish" {
+		cmdline.BoolVar(cmd.Flags(), &endSessions, "end-sessions", false, "revoke all temporary credentials (STS) issued so far; use it if the old secret has leaked")
+	}
+	return cmd
+}
+
+func printSecretStatus(s *session.Session, st *operations.SecretStatus) error {
+	if s.JSON {
+		return s.PrintJSON(st)
+	}
+	t := display.NewTable("NODE", "SECRET", "FINGERPRINT", "ERROR")
+	for i := range st.Nodes {
+		n := &st.Nodes[i]
+		word := n.Secret
+		if !st.Changing && word == operations.SecretNew {
+			word = "current"
+		}
+		t.AddRow(n.Name, word, n.Fingerprint, n.Error)
+	}
+	if err := t.Write(s.Out); err != nil {
+		return err
+	}
+	fmt.Fprintf(s.Out, "\n%s\n", st.Message)
+	return nil
+}

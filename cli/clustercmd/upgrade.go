@@ -1,0 +1,124 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/operations"
+)
+
+// errUnsafeToStop is returned by "admin upgrade status" if no node can be stopped safely, so that
+// the command exits with a non-zero status.
+var errUnsafeToStop = errors.New("no node can be stopped safely at this time")
+
+func newUpgradeCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "upgrade",
+		Short: "Upgrade the nodes one by one, without downtime",
+		Long: `Nodes running two consecutive releases are compatible, so you can upgrade a cluster without
+downtime. For each node:
+
+  1. Wait until "holdfast admin upgrade status" succeeds.
+  2. Stop the node and start it with the new version.
+
+Some new features remain disabled until all nodes run the new version and the upgrade is finished.
+Until then, you can roll back any node to the old version. To finish the upgrade, run
+"holdfast admin upgrade finish". Otherwise, it finishes automatically one day after the last node
+was upgraded.`,
+		Example: `  until holdfast admin upgrade status; do sleep 5; done
+  holdfast admin upgrade finish`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "status",
+		Short: "Show each node's version, the next step, and whether it is safe to stop a node",
+		Long: `Shows each node's version and supported protocol levels, the next step, and whether it is safe to
+stop a node now.
+
+Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node responds.`,
+		Example: `  holdfast admin upgrade status
+  holdfast admin upgrade status --json | jq -r .step`,
+		Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var u operations.Upgrade
+			if err := s.Client.Get(ctx, "upgrade", nil, &u); err != nil {
+				return err
+			}
+			if s.JSON {
+				if err := s.PrintJSON(&u); err != nil {
+					return err
+				}
+			} else if err := printUpgradeStatus(s.Out, &u); err != nil {
+				return err
+			}
+			if !u.MayStop {
+				return errUnsafeToStop
+			}
+			return nil
+		}),
+	}, &cobra.Command{
+		Use:   "finish",
+		Short: "Enable the new version's features; nodes cannot be rolled back afterward",
+		Long: `Raises the cluster's protocol level to the highest level that all nodes support. From then on, nodes
+with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
+		Example: "  holdfast admin upgrade finish",
+		Args:    cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var done operations.FinishResult
+			if err := s.Client.Post(ctx, "upgrade/finish", nil, &done); err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(&done)
+			}
+			text := "The cluster now uses protocol level %d.\n"
+			if !done.Changed {
+				text = "Nothing to finish: the cluster already uses protocol level %d, the highest that all nodes support.\n"
+			}
+			_, err := fmt.Fprintf(s.Out, text, done.Level)
+			return err
+		}),
+	})
+	return cmd
+}
+
+func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
+	w, flush := display.NewScreen(out).Buffered()
+	t := display.NewTable("NODE", "HEALTH", "VERSION", ">LEVELS", "UPGRADED")
+	for _, n := range u.Nodes {
+		health, levels, replaced := "ok", "none", "-"
+		if !n.Alive {
+			health = "UNREACHABLE"
+		}
+		if n.MaxLevel > 0 {
+			levels = strconv.FormatUint(uint64(n.MinLevel), 10)
+			if n.MaxLevel > n.MinLevel {
+				levels += "-" + strconv.FormatUint(uint64(n.MaxLevel), 10)
+			}
+		}
+		if !n.Replaced.IsZero() {
+			replaced = n.Replaced.UTC().Format("2006-01-02 15:04 UTC")
+		}
+		t.AddRow(n.Name, health, n.Version, levels, replaced)
+	}
+	if err := t.Write(w); err != nil {
+		return err
+	}
+	fmt.Fprintf(w, "\nProtocol level %d. Next: %s.\n", u.Level, u.Advice)
+	switch {
+	case u.MayStop && u.WritesPause:
+		fmt.Fprintln(w, "You can stop one node now, but writes will fail until it is back, because too few drives remain.")
+	case u.MayStop:
+		fmt.Fprintln(w, "You can stop one node now. Reads and writes continue.")
+	default:
+		display.PrintList(w, "Do not stop a node now:", u.Wait)
+	}
+	return flush()
+}

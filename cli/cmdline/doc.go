@@ -1,0 +1,3 @@
+// Package cmdline provides what all commands need to read their arguments: flag types, flags from
+// environment variables, suggestions for mistyped names, and exit statuses.
+package cmdline

@@ -1,0 +1,246 @@
+package diagnosticcmd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/operations"
+	"holdfast/internal/audit"
+)
+
+func newAuditCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
+	cmd.AddCommand(newAuditSearchCmd(cli))
+	return cmd
+}
+
+// auditQuery holds the filters of "audit search".
+type auditQuery struct {
+	bucket, key, user, operation, since, until, status, requestID string
+	changes                                                       bool
+	limit                                                         int
+	period                                                        []string // since and until as they were parsed, for display
+}
+
+func newAuditSearchCmd(cli *session.CLI) *cobra.Command {
+	var q auditQuery
+	cmd := &cobra.Command{
+		Use:   "search",
+		Short: "Search the audit logs of all nodes for requests and changes",
+		Long: `Searches the audit logs of all nodes (see the server's --audit-log) and shows the most recent
+matching entries. For a denied request, STATUS includes the denied action. With --json, prints the
+full entries. Fails if no node has an audit log.
+
+` + cmdline.TimeArgHelp,
+		Example: `  holdfast admin audit search --bucket photos --key 2026/summer.jpg --changes
+  holdfast admin audit search --user backup --since 7d
+  holdfast admin audit search --status 403 --since 1h
+  holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
+		Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			found, err := searchAudit(ctx, s, &q, time.Now())
+			if err != nil {
+				return err
+			}
+			if err := checkAuditSearched(found); err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(found)
+			}
+			if len(q.period) > 0 {
+				fmt.Fprintf(s.Prompt.Out, "Searched %s.\n", strings.Join(q.period, " and "))
+			}
+			return printAuditEntries(s, found, q.key)
+		}),
+	}
+	flags := cmd.Flags()
+	flags.StringVar(&q.bucket, "bucket", "", "only show requests for this `bucket`")
+	flags.StringVar(&q.key, "key", "", "only show requests for object keys with this `prefix`")
+	flags.StringVar(&q.user, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
+	flags.StringVar(&q.operation, "operation", "", "only show the operation with this `name`, such as DeleteObject")
+	flags.StringVar(&q.status, "status", "", "only show responses with this HTTP `status`, such as 403 or 5xx")
+	flags.StringVar(&q.requestID, "request-id", "", "only show the request with this `ID` (x-amz-request-id)")
+	flags.StringVar(&q.since, "since", "", "earliest `time`")
+	flags.StringVar(&q.until, "until", "", "latest `time`")
+	cmdline.BoolVar(flags, &q.changes, "changes", false, "omit read-only requests")
+	flags.IntVar(&q.limit, "limit", 100, "maximum `number` of entries")
+	return cmd
+}
+
+// searchAudit fetches pages of matching audit entries, newest first, until it has q.limit entries
+// or there are no more.
+func searchAudit(ctx context.Context, s *session.Session, q *auditQuery, now time.Time) (*operations.AuditPage, error) {
+	if q.limit < 1 {
+		return nil, fmt.Errorf("--limit must be at least 1, got %d", q.limit)
+	}
+	args := url.Values{}
+	for name, value := range map[string]string{"bucket": q.bucket, "key": q.key, "user": q.user, "operation": q.operation, "status": q.status, "request_id": strings.TrimSpace(q.requestID)} {
+		if value != "" {
+			args.Set(name, value)
+		}
+	}
+	if q.changes {
+		args.Set("changes", "true")
+	}
+	for _, flag := range [][2]string{{"since", q.since}, {"until", q.until}} {
+		name, text := flag[0], flag[1]
+		if text == "" {
+			continue
+		}
+		t, err := cmdline.ParseTimeArg(text, now)
+		if err != nil {
+			return nil, fmt.Errorf("--%s: %w", name, err)
+		}
+		args.Set(name, t.UTC().Format(time.RFC3339Nano))
+		q.period = append(q.period, name+" "+display.ZonedTime(t))
+	}
+	all := &operations.AuditPage{Lines: []json.RawMessage{}}
+	seen := map[string]bool{} // Entries with the last timestamp of a page are repeated on the next page.
+	for {
+		args.Set("limit", strconv.Itoa(min(audit.MaxResults, q.limit-len(all.Lines)+len(seen))))
+		var page operations.AuditPage
+		if err := s.Client.Get(ctx, "audit", args, &page); err != nil {
+			return nil, err
+		}
+		all.More, all.Complete, all.Missing = page.More, page.Complete, page.Missing
+		all.ChangesComplete, all.Disabled = page.ChangesComplete, page.Disabled
+		before, last := len(all.Lines), time.Time{}
+		for _, line := range page.Lines {
+			if seen[string(line)] {
+				continue
+			}
+			e := parseAuditEntry(line)
+			if !e.Time.Equal(last) {
+				clear(seen)
+			}
+			last, seen[string(line)] = e.Time, true
+			if len(all.Lines) == q.limit {
+				all.More = true
+				return all, nil
+			}
+			all.Lines = append(all.Lines, line)
+		}
+		if !page.More || len(all.Lines) == before || len(all.Lines) == q.limit {
+			return all, nil
+		}
+		args.Set("until", last.UTC().Format(time.RFC3339Nano))
+	}
+}
+
+// checkAuditSearched returns an error if no log was searched, so that an empty result is not taken
+// as proof that nothing happened.
+func checkAuditSearched(page *operations.AuditPage) error {
+	if len(page.Missing) == 0 || len(page.Lines) > 0 || !page.Complete.IsZero() {
+		return nil
+	}
+	unknown := slices.DeleteFunc(slices.Clone(page.Missing), func(node string) bool { return slices.Contains(page.Disabled, node) })
+	if len(unknown) > 0 {
+		return fmt.Errorf("cannot search any audit log; check that --audit-log is set and that these nodes are reachable: %s", display.Printable(strings.Join(unknown, ", ")))
+	}
+	return errors.New("no node has an audit log: start the nodes with --audit-log DIR")
+}
+
+// formatRequestDuration formats the duration of a request in milliseconds.
+func formatRequestDuration(api *audit.API) string {
+	if api.StatusCode == 0 { // not a request
+		return "-"
+	}
+	return fmt.Sprintf("%.1f ms", float64(api.TookNS)/float64(time.Millisecond))
+}
+
+// formatRequestArgs formats the arguments of an admin request as sorted name=value pairs.
+func formatRequestArgs(request map[string]string) string {
+	var all []string
+	for _, name := range slices.Sorted(maps.Keys(request)) {
+		all = append(all, name+"="+request[name])
+	}
+	return strings.Join(all, " ")
+}
+
+func parseAuditEntry(line json.RawMessage) *audit.Entry {
+	e := &audit.Entry{}
+	if json.Unmarshal(line, e) != nil || e.API == nil {
+		e.API = &audit.API{}
+	}
+	return e
+}
+
+// printAuditEntries prints the search results as a table. For multi-object requests, it shows only
+// the objects whose keys start with keyPrefix.
+func printAuditEntries(s *session.Session, page *operations.AuditPage, keyPrefix string) error {
+	t := display.NewTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", "STATUS", ">DURATION", "FROM", "NODE")
+	for _, line := range page.Lines {
+		e := parseAuditEntry(line)
+		status := strconv.Itoa(e.API.StatusCode)
+		if e.API.StatusCode == 0 {
+			status = "-"
+		}
+		objects := e.API.Objects
+		if len(objects) == 0 {
+			objects = []audit.Object{{Name: e.API.Object, VersionID: e.API.VersionID, DeleteMarker: e.API.DeleteMarker, Removed: e.API.Removed, Error: e.Error}}
+		}
+		for _, o := range objects {
+			if len(e.API.Objects) > 0 && !strings.HasPrefix(o.Name, keyPrefix) {
+				continue
+			}
+			name, version := e.API.Bucket, o.VersionID
+			switch {
+			case o.Name != "":
+				name += "/" + o.Name
+			case name == "":
+				name = formatRequestArgs(e.Request)
+			}
+			switch {
+			case o.DeleteMarker && o.Removed:
+				version += " (delete marker, removed)"
+			case o.DeleteMarker:
+				version += " (delete marker)"
+			case o.Removed:
+				version += " (removed)"
+			}
+			result := strings.TrimSpace(status + " " + o.Error)
+			if o.Error == "AccessDenied" && e.MissingAction != "" {
+				result += " (" + e.MissingAction + ")"
+			}
+			t.AddRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, display.Printable(name), version, result, formatRequestDuration(e.API), e.RemoteHost, e.Node)
+		}
+	}
+	if len(page.Lines) > 0 {
+		if err := t.Write(s.Out); err != nil {
+			return err
+		}
+	}
+	var notes []string
+	switch {
+	case page.More:
+		notes = append(notes, "There are older entries. Use --limit or --until to see them.")
+	case len(page.Lines) == 0:
+		notes = append(notes, "No matching entries found.")
+	}
+	if !page.Complete.IsZero() {
+		notes = append(notes, "The logs go back to "+display.ZonedTime(page.Complete)+".")
+	}
+	if since := page.ChangesComplete; !since.IsZero() && since.Before(page.Complete) {
+		notes = append(notes, "Entries for changes go back to "+display.ZonedTime(since)+".")
+	}
+	if len(page.Missing) > 0 {
+		notes = append(notes, "Nodes not searched because they are unreachable, run an older release or have no audit log (--audit-log): "+strings.Join(page.Missing, ", "))
+	}
+	_, err := fmt.Fprintln(s.Out, strings.Join(notes, "\n"))
+	return err
+}

@@ -1,0 +1,42 @@
+package display
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"holdfast/internal/testsupport/clitest"
+)
+
+func TestTableEscapesCells(t *testing.T) {
+	var out bytes.Buffer
+	table := NewTable("A", "B")
+	table.AddRow(clitest.HostileText, "x")
+	table.AddRow("grüße\u3000日本", "y")
+	if err := table.Write(&out); err != nil {
+		t.Fatal(err)
+	}
+	clitest.CheckTerminalSafe(t, out.String())
+	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
+	if len(lines) != 3 || strings.Contains(out.String(), "\t") || !strings.HasPrefix(lines[2], "grüße\u3000日本") {
+		t.Fatalf("got %q", lines)
+	}
+	if utf8.RuneCountInString(lines[1]) != len(lines[0]) {
+		t.Errorf("columns are not aligned: %q", lines)
+	}
+}
+
+func TestScreenHandlesRunesSplitAcrossWrites(t *testing.T) {
+	const want = "grüße\t日本 😀\r\nnext\n"
+	var out bytes.Buffer
+	s := NewScreen(&out)
+	for i := range len(want) {
+		if n, err := s.Write([]byte{want[i]}); n != 1 || err != nil {
+			t.Fatal(n, err)
+		}
+	}
+	if out.String() != want {
+		t.Errorf("got %q, want %q", &out, want)
+	}
+}

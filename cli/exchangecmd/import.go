@@ -1,0 +1,333 @@
+package exchangecmd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/exchange/importer"
+	"holdfast/internal/pki"
+	"holdfast/internal/plaintext"
+	"holdfast/internal/secret"
+)
+
+func newImportCmd(cli *session.CLI) *cobra.Command {
+	return cmdline.Group("import", "Import buckets from Holdfast, MinIO or another S3 store", `Copies buckets from another store, including all versions, while clients continue to use that store:
+
+  1. Add the old store as a source: "holdfast admin import source add".
+  2. If it is Holdfast or MinIO, copy its users and access keys: "holdfast admin import users".
+  3. Start the import: "holdfast admin import start". It runs in the cluster and makes repeated
+     passes until you switch over.
+  4. When "holdfast admin import status" shows that passes find no new versions, point your
+     clients to this cluster.
+  5. At the same time, run "holdfast admin import switch". It makes a final pass and then enables
+     writes.
+
+The old store is never modified. The imported buckets are read-only for clients until step 5.`,
+		`  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem
+  holdfast admin import plan old
+  holdfast admin import users old
+  holdfast admin import start old
+  holdfast admin import status old --watch
+  holdfast admin import switch old
+  holdfast admin import verify old
+  holdfast admin import finish old`,
+		newImportSourceCmd(cli), newImportPlanCmd(cli), newImportUsersCmd(cli), newImportStartCmd(cli), newImportStatusCmd(cli),
+		newImportActionCmd(cli, "stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
+		newImportSkipCmd(cli), newImportSwitchCmd(cli), newImportVerifyCmd(cli), newImportFinishCmd(cli))
+}
+
+func newImportSourceCmd(cli *session.CLI) *cobra.Command {
+	return cmdline.Group("source", "Add and list import sources", "Adds and lists the stores from which buckets are imported. Their secret keys are stored encrypted.",
+		"  holdfast admin import source list", newImportSourceAddCmd(cli), newImportSourceListCmd(cli))
+}
+
+func newImportSourceAddCmd(cli *session.CLI) *cobra.Command {
+	var address, credentials, ca, region string
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Add a store to import from",
+		Long: `Sends a test request to a store, then saves its URL and credentials. Replaces any existing source
+with the same name. The cluster connects only to this URL and does not follow redirects.
+
+The credentials file must have mode 0600 and set either MINIO_ROOT_USER and MINIO_ROOT_PASSWORD, or
+AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The credentials need permission to list and read every
+bucket you want to import. For a Holdfast source, use its root credentials.
+
+In this command, --credentials-file, --ca and --region apply to the source. To set them for this
+cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
+		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
+		Args:    cobra.ExactArgs(1),
+	}
+	send := cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+		if strings.ContainsAny(address, "@?") { // the address is sent in the query, which proxies log
+			return errors.New("--url must not contain a user, password or query; provide credentials with --credentials-file")
+		}
+		keys, err := loadSourceKeys(credentials, ca)
+		if err != nil {
+			return err
+		}
+		body, err := json.Marshal(keys)
+		if err != nil {
+			return err
+		}
+		var added importer.Source
+		if err := s.Client.PostSecret(ctx, "imports/sources/add", url.Values{"source": args, "url": {address}, "region": {region}}, string(body), &added); err != nil {
+			return err
+		}
+		return s.PrintResult(&added, "Added source %s (%s).", added.Name, added.URL)
+	})
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		// This command shadows some of the shared flags with its own. Read the shared flags from
+		// the environment instead.
+		for up := cmd.Parent(); up != nil; up = up.Parent() {
+			if err := cmdline.ApplyEnv(up.PersistentFlags()); err != nil {
+				return err
+			}
+		}
+		return send(cmd, args)
+	}
+	cmd.Flags().StringVar(&address, "url", "", "`URL` of the store, for example https://minio:9000")
+	cmdline.PathVar(cmd.Flags(), &credentials, "credentials-file", "", "`file` with the access key and secret key of the store, mode 0600")
+	cmdline.PathVar(cmd.Flags(), &ca, "ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
+	cmd.Flags().StringVar(&region, "region", "us-east-1", "region of the store, used to sign requests")
+	for _, name := range []string{"url", "credentials-file"} {
+		_ = cmd.MarkFlagRequired(name)
+	}
+	return cmd
+}
+
+func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err error) {
+	if keys.AccessKey, keys.SecretKey, err = secret.LoadKeys(credentialsFile); err != nil || caFile == "" {
+		return keys, err
+	}
+	if keys.CA, err = pki.ReadCertificates(caFile); err != nil {
+		return keys, fmt.Errorf("--ca: %w", err)
+	}
+	return keys, nil
+}
+
+func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var all []importer.Source
+			if err := s.Client.Get(ctx, "imports/sources", nil, &all); err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(all)
+			}
+			t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
+			for i := range all {
+				t.AddRow(all[i].Name, all[i].URL, all[i].AccessKey, display.Timestamp(all[i].Added))
+			}
+			return t.Write(s.Out)
+		}),
+	}
+}
+
+func newImportPlanCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
+		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users and policies.\nMakes no changes.",
+		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups", Args: cobra.MinimumNArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			if !s.JSON {
+				fmt.Fprintln(s.Out, "Scanning the source. This takes up to 40 seconds.")
+			}
+			var all []importer.PlannedBucket
+			if err := s.Client.GetSlow(ctx, "imports/plan", importQuery(args), &all); err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(all)
+			}
+			t := display.NewTable("BUCKET", ">KEYS", ">VERSIONS", ">SIZE", "NOTE")
+			for i := range all {
+				b := &all[i]
+				more, notes := "", []string{}
+				if !b.Complete {
+					more = "+"
+				}
+				if b.Problem != "" {
+					notes = append(notes, b.Problem)
+				}
+				if b.Renamed > 0 {
+					notes = append(notes, display.Count(b.Renamed)+" versions will get a new version ID")
+				}
+				t.AddRow(b.Name, display.Count(b.Keys)+more, display.Count(b.Versions)+more, display.Bytes(b.Bytes)+more, strings.Join(notes, "; "))
+			}
+			if err := t.Write(s.Out); err != nil {
+				return err
+			}
+			for i := range all {
+				printSettingNotes(s.Out, all[i].Name, all[i].Settings, all[i].Notes)
+				if len(all[i].Blockers) > 0 {
+					fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
+				}
+			}
+			// Buckets can be imported even if the credentials lack permission to export users.
+			var users *importer.ImportedUsers
+			if err := s.Client.GetSlow(ctx, "imports/plan/users", url.Values{"source": args[:1]}, &users); err != nil {
+				fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
+			} else if users != nil {
+				fmt.Fprintln(s.Out)
+				printImportedUsers(s.Out, users, true)
+			}
+			return nil
+		}),
+	}
+}
+
+// importQuery converts the arguments SOURCE [BUCKET...] to query parameters.
+func importQuery(args []string) url.Values {
+	q := url.Values{"source": args[:1]}
+	if len(args) > 1 {
+		q.Set("buckets", strings.Join(args[1:], ","))
+	}
+	return q
+}
+
+func newImportStartCmd(cli *session.CLI) *cobra.Command {
+	var parallel int
+	var rate string
+	cmd := &cobra.Command{
+		Use: "start SOURCE [BUCKET...]", Short: "Start or resume an import",
+		Long: `Copies the specified buckets, or all buckets of the source. Run the command again to add buckets,
+change the limits, or resume a paused import.
+
+The import runs in the cluster and makes repeated passes until the switch. Each pass copies what has
+changed at the source. Until the switch, clients can read the imported buckets but cannot write to
+them.`,
+		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB", Args: cobra.MinimumNArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			q := importQuery(args)
+			bytes := int64(0)
+			if rate != "" && rate != "0" {
+				var err error
+				if bytes, err = cmdline.ParseRate(rate); err != nil {
+					return fmt.Errorf("--rate: %w", err)
+				}
+			}
+			q.Set("bytes_per_second", strconv.FormatInt(bytes, 10))
+			q.Set("parallel", strconv.Itoa(parallel))
+			var j importer.Job
+			if err := s.Client.Post(ctx, "imports/start", q, &j); err != nil {
+				return err
+			}
+			return s.PrintResult(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", display.Plural(len(j.Buckets), "bucket"), j.Source, plaintext.ShellWord(j.Source, "SOURCE"))
+		}),
+	}
+	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")
+	cmd.Flags().StringVar(&rate, "rate", "", "maximum transfer rate per second, for example 50MiB (default: no limit)")
+	return cmd
+}
+
+// newImportActionCmd returns a command that performs an action on an import and prints the
+// resulting state. verb is the name of the action.
+func newImportActionCmd(cli *session.CLI, verb, short, long string) *cobra.Command {
+	return &cobra.Command{
+		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var j importer.Job
+			if err := s.Client.Post(ctx, "imports/"+verb, url.Values{"source": args}, &j); err != nil {
+				return err
+			}
+			return s.PrintResult(&j, "The import from %s is %s.", j.Source, j.State)
+		}),
+	}
+}
+
+func newImportSkipCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "skip SOURCE BUCKET...", Short: "Exclude buckets from an import",
+		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
+this cluster. Objects that have already been copied are kept, and the buckets become writable. To
+include them again, pass them to "holdfast admin import start".`,
+		Example: "  holdfast admin import skip old photos", Args: cobra.MinimumNArgs(2),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var j importer.Job
+			if err := s.Client.Post(ctx, "imports/skip", importQuery(args), &j); err != nil {
+				return err
+			}
+			return s.PrintResult(&j, "%s left in the import from %s.", display.Plural(len(j.Buckets), "bucket"), j.Source)
+		}),
+	}
+}
+
+func newImportSwitchCmd(cli *session.CLI) *cobra.Command {
+	var force, compare bool
+	cmd := &cobra.Command{
+		Use: "switch SOURCE", Short: "Run a final pass and enable writes to the imported buckets",
+		Long: `Makes a final pass over the buckets and then enables client writes in this cluster. Point your
+clients to this cluster first: writes to the old store during or after the final pass are not
+copied.
+
+If you are importing all buckets and new ones have been created at the source since the import
+started, the command fails. Run "holdfast admin import start" again to copy them, or exclude them
+with "holdfast admin import skip".
+
+The final pass copies all changes, except that the data of objects larger than 1 MiB is copied
+later, in the background. Clients can use these objects immediately, because reads are forwarded to
+the old store. "holdfast admin import status" shows how many remain.
+
+A pass detects new versions, but not changes to the tags and locks of versions that were already
+copied. With --compare, the final pass detects these too. It then takes as long as
+"holdfast admin import verify", and the buckets remain read-only until it finishes.
+
+The command also fails if a bucket would lose its policy, CORS rules or default encryption, or if
+users that were imported from MinIO differ from the source. "holdfast admin import plan" lists these
+differences, and --force overrides the check.
+
+If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
+--force to switch without them.`,
+		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var j importer.Job
+			q := url.Values{"source": args, "force": {strconv.FormatBool(force)}}
+			if compare { // Send the parameter only when it is set, because older nodes do not support it.
+				q.Set("compare", "true")
+			}
+			if err := s.Client.Post(ctx, "imports/switch", q, &j); err != nil {
+				return err
+			}
+			return watchImport(ctx, s, args[0], func(st *importer.Status) bool { return st.State == importer.Switched })
+		}),
+	}
+	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "switch even if some keys, settings or users cannot be copied")
+	cmdline.BoolVar(cmd.Flags(), &compare, "compare", false, "compare the metadata, tags and locks of all versions in the final pass")
+	return cmd
+}
+
+func newImportFinishCmd(cli *session.CLI) *cobra.Command {
+	var abandon bool
+	cmd := &cobra.Command{
+		Use: "finish SOURCE", Short: "Remove an import and its source after the switch",
+		Long: `Deletes the source's URL and credentials, and the state of the import. The imported buckets are
+kept.
+
+Fails if the data of any imported object still exists only in the old store.`,
+		Example: "  holdfast admin import finish old", Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var done struct {
+				Finished bool `json:"finished"`
+			}
+			if err := s.Client.Post(ctx, "imports/finish", url.Values{"source": args, "abandon": {strconv.FormatBool(abandon)}}, &done); err != nil {
+				return err
+			}
+			return s.PrintResult(done, "Removed source %s and its import.", args[0])
+		}),
+	}
+	cmdline.BoolVar(cmd.Flags(), &abandon, "abandon", false, "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")
+	return cmd
+}

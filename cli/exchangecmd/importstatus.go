@@ -1,0 +1,185 @@
+package exchangecmd
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/exchange/importer"
+	"holdfast/internal/wait"
+)
+
+func newImportStatusCmd(cli *session.CLI) *cobra.Command {
+	var watch bool
+	cmd := &cobra.Command{
+		Use: "status [SOURCE]", Short: "Show the progress of imports",
+		Long: `Shows the buckets of each import, with the versions and bytes copied, the progress of the current
+pass, the estimated time remaining, and any keys that failed, with the reason.
+
+After the switch, AT SOURCE is the number of versions whose data is still being copied. Clients can
+read them, because the data is fetched from the source.
+
+SSE-C is the number of versions at the source that are encrypted with a customer-provided key. Only
+the client has that key, so each version is copied when a client reads it. If the source is a
+Holdfast cluster and was added with root credentials, these versions are copied without their keys.`,
+		Example: "  holdfast admin import status\n  holdfast admin import status old --watch", Args: cobra.MaximumNArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			source := strings.Join(args, "")
+			if watch {
+				return watchImport(ctx, s, source, func(*importer.Status) bool { return false })
+			}
+			all, err := fetchImports(ctx, s, source)
+			if err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(all)
+			}
+			if len(all) == 0 {
+				_, err := fmt.Fprintln(s.Out, `No imports. To get started, run: holdfast admin import --help`)
+				return err
+			}
+			for i := range all {
+				if err := printImport(s.Out, &all[i], nil); err != nil {
+					return err
+				}
+			}
+			return nil
+		}),
+	}
+	cmdline.BoolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
+	return cmd
+}
+
+func fetchImports(ctx context.Context, s *session.Session, source string) (imports []importer.Status, err error) {
+	q := url.Values{}
+	if source != "" {
+		q.Set("source", source)
+	}
+	return imports, s.Client.Get(ctx, "imports", q, &imports)
+}
+
+// watchImport prints the status of the imports periodically, until isDone returns true for all of
+// them or ctx is canceled.
+func watchImport(ctx context.Context, s *session.Session, source string, isDone func(*importer.Status) bool) error {
+	estimators := map[string]*display.RateEstimator{}
+	for {
+		all, err := fetchImports(ctx, s, source)
+		if ctx.Err() != nil {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		if s.JSON {
+			err = s.PrintJSON(all)
+		} else if s.Out.Terminal {
+			s.Out.Clear()
+		}
+		ended := len(all) > 0
+		for i := range all {
+			st := &all[i]
+			if estimators[st.Source] == nil {
+				estimators[st.Source] = &display.RateEstimator{}
+			}
+			if !s.JSON && err == nil {
+				err = printImport(s.Out, st, estimators[st.Source])
+			}
+			ended = ended && isDone(st)
+		}
+		if err != nil || ended {
+			return err
+		}
+		if wait.Sleep(ctx, s.Interval) != nil {
+			return nil
+		}
+	}
+}
+
+// printImport prints the status of one import. The estimator tracks the transfer rate across calls,
+// and is nil if the status is printed only once.
+func printImport(w io.Writer, st *importer.Status, estimator *display.RateEstimator) error {
+	state := st.State
+	switch st.State {
+	case importer.Switched:
+		state = "done: the buckets have been writable since " + display.Timestamp(st.Switched)
+	case importer.Switching:
+		state = "switching: the final pass is in progress"
+	}
+	var bytes, left int64
+	known := true
+	t := display.NewTable("BUCKET", ">PASS", ">VERSIONS", ">SIZE", ">DONE", ">FAILED", ">AT SOURCE", ">SSE-C", "WAITING FOR")
+	for i := range st.BucketStates {
+		m := &st.BucketStates[i]
+		done := "-"
+		if m.Total != nil && m.Total.Complete && m.Total.Versions > 0 {
+			seen := m.Current.Seen
+			if m.Last != nil && m.Current.Ended.IsZero() && m.Current.Number > 1 {
+				seen = m.Total.Versions // the first pass copied almost everything
+			}
+			done = fmt.Sprintf("%d %%", min(99, 100*seen/m.Total.Versions))
+			if m.Last == nil {
+				left += max(0, m.Total.Bytes-m.Bytes)
+			}
+		} else if m.Last == nil {
+			known = false
+		}
+		if m.Last != nil && m.Last.Failed == 0 && m.WaitReason == "" { // a complete pass found nothing missing
+			done = "100 %"
+		}
+		bytes += m.Bytes
+		customer, atSource := m.Current.Customer, "-"
+		if m.Remaining != nil {
+			customer, atSource = m.Remaining.Customer, display.Count(m.Remaining.Versions)
+			left += m.Remaining.Bytes
+		}
+		t.AddRow(m.Bucket, fmt.Sprint(m.Current.Number), display.Count(m.Versions), display.Bytes(m.Bytes), done, display.Count(m.Current.Failed), atSource, display.Count(customer), display.OrDash(m.WaitReason))
+	}
+	fmt.Fprintf(w, "%s: %s, %s copied", st.Source, state, display.Bytes(bytes))
+	if estimator != nil {
+		if rate, ok := estimator.Observe(time.Now(), -bytes); ok {
+			fmt.Fprintf(w, ", %s", display.Rate(int64(rate)))
+			if known && left > 0 {
+				fmt.Fprintf(w, ", %s left", display.Duration(display.EstimateTimeLeft(left, rate)))
+			}
+		}
+	}
+	fmt.Fprint(w, "\n\n")
+	if err := t.Write(w); err != nil {
+		return err
+	}
+	for i := range st.BucketStates {
+		m := &st.BucketStates[i]
+		printSettingNotes(w, m.Bucket, m.Settings, m.Notes)
+		for _, text := range m.DifferingSettings {
+			fmt.Fprintf(w, "\n%s: setting differs from the source: %s\n", m.Bucket, display.Printable(text))
+		}
+		failures := m.Current.Failures
+		if m.Remaining != nil {
+			failures = m.Remaining.Failures
+		}
+		for _, x := range failures {
+			fmt.Fprintf(w, "\n%s/%s: %s\n", m.Bucket, display.Printable(x.Key), display.Printable(x.Reason))
+		}
+	}
+	_, err := fmt.Fprintln(w)
+	return err
+}
+
+// printSettingNotes prints the bucket settings that cannot be imported, followed by any notes.
+func printSettingNotes(w io.Writer, bucket string, unsupported, notes []string) {
+	for _, text := range unsupported {
+		fmt.Fprintf(w, "\n%s: setting cannot be imported: %s\n", bucket, display.Printable(text))
+	}
+	for _, text := range notes {
+		fmt.Fprintf(w, "\n%s: %s\n", bucket, display.Printable(text))
+	}
+}

@@ -1,0 +1,155 @@
+package exchangecmd
+
+import (
+	"context"
+	"fmt"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/operations"
+	"holdfast/exchange/targets"
+	"holdfast/internal/plaintext"
+	"holdfast/internal/release"
+)
+
+func newReplicationSourceCmd(cli *session.CLI) *cobra.Command {
+	return cmdline.Group("source", "Manage the clusters that can replicate to this cluster", `Registers the clusters that can replicate to buckets in this cluster, and generates their
+credentials. Ordinary users cannot write replicas, regardless of their policies.`,
+		`  holdfast admin replication source add home --buckets photos > home.env
+  holdfast admin replication source list`,
+		newReplicationSourceAddCmd(cli), newReplicationSourceListCmd(cli), newReplicationSourceRemoveCmd(cli))
+}
+
+func newReplicationSourceAddCmd(cli *session.CLI) *cobra.Command {
+	var buckets []string
+	var lift bool
+	cmd := &cobra.Command{
+		Use: "add NAME", Short: "Allow another cluster to replicate to buckets in this cluster",
+		Long: `Creates credentials that allow another cluster to write replicas to the specified buckets, and
+nothing else. The credentials are printed only once, in the file format that
+"holdfast admin replication target add --target-credentials" reads on the other cluster.
+
+If the source already exists, the buckets are added to it and its credentials are unchanged. To
+replace the credentials, remove the source and add it again.
+
+By default, replication never weakens an object lock. If two clusters replicate to each other, use
+--lift-locks on both to keep their locks in sync. The removal of a legal hold or of governance
+retention is then replicated too. Compliance retention is never shortened. The flag also lets the
+source rotate the SSE-C keys of versions that were written in this cluster.`,
+		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
+  holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var added admin.AddedSource
+			q := url.Values{"source": args, "buckets": {strings.Join(buckets, ",")}, "lift_locks": {strconv.FormatBool(lift)}}
+			if err := s.Client.Post(ctx, "replication/sources/add", q, &added); err != nil {
+				return err
+			}
+			if added.SecretKey == "" {
+				return s.PrintResult(&added, "Source %s can replicate to %s. Its credentials are unchanged.", added.Name, strings.Join(added.Buckets, ", "))
+			}
+			if text := pendingUpgradeWarning(ctx, s); text != "" && !s.JSON {
+				fmt.Fprintf(s.Out, "# Note: %s.\n", display.Printable(text))
+			}
+			return s.PrintResult(&added, "# Credentials for replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
+				added.Name, added.AccessKey, added.SecretKey)
+		}),
+	}
+	cmd.Flags().StringSliceVar(&buckets, "buckets", nil, "comma-separated bucket `names`")
+	cmdline.BoolVar(cmd.Flags(), &lift, "lift-locks", false, "allow the source to remove legal holds and governance retention")
+	_ = cmd.MarkFlagRequired("buckets")
+	return cmd
+}
+
+func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
+		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var all admin.SourceList
+			if err := s.Client.Get(ctx, "replication/sources", nil, &all); err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(all)
+			}
+			t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
+			for _, one := range all.Sources {
+				t.AddRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
+			}
+			if err := t.Write(s.Out); err != nil {
+				return err
+			}
+			display.PrintList(s.Out, "Refused", rejectedSourceWarnings(&all))
+			return nil
+		}),
+	}
+}
+
+func newReplicationSourceRemoveCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
+		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var done map[string]string
+			if err := s.Client.Post(ctx, "replication/sources/remove", url.Values{"source": args}, &done); err != nil {
+				return err
+			}
+			return s.PrintResult(done, "Removed source %s.", args[0])
+		}),
+	}
+}
+
+// rejectedSourceWarnings returns a warning for each source cluster whose replication requests were
+// rejected because they used an ordinary user's access key.
+func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
+	for _, one := range sources.Refused {
+		warnings = append(warnings, fmt.Sprintf("another cluster tried to replicate to bucket %s with user access key %s: run \"holdfast admin replication source add NAME --buckets %s\" and configure that cluster with the new credentials",
+			one.Bucket, display.Printable(one.AccessKey), plaintext.ShellWord(one.Bucket, "BUCKET")))
+	}
+	return warnings
+}
+
+// pendingUpgradeWarning returns a warning if an unfinished upgrade prevents the cluster from
+// accepting replicated objects. Otherwise it returns "".
+func pendingUpgradeWarning(ctx context.Context, s *session.Session) string {
+	var u operations.Upgrade
+	if s.Client.Get(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
+		return ""
+	}
+	return `replicas from other clusters are not accepted until the upgrade is finished: run "holdfast admin upgrade finish"`
+}
+
+// ReplicationProblems returns a message for each problem that blocks incoming or outgoing
+// replication.
+func ReplicationProblems(ctx context.Context, s *session.Session) (problems []string) {
+	ctx, cancel := context.WithTimeout(ctx, session.StatusCheckTimeout)
+	defer cancel()
+	var sources admin.SourceList
+	if s.Client.Get(ctx, "replication/sources", nil, &sources) == nil { // older nodes do not support this request
+		problems = rejectedSourceWarnings(&sources)
+		if text := pendingUpgradeWarning(ctx, s); text != "" && len(sources.Sources) > 0 {
+			problems = append(problems, text)
+		}
+	}
+	all, err := fetchTargets(ctx, s, "")
+	if err != nil {
+		return problems
+	}
+	for i := range all {
+		if one := &all[i]; one.Kind == targets.S3 && one.LastError != "" {
+			state := "is delayed"
+			if one.Denied() {
+				state = "has failed"
+			}
+			problems = append(problems, fmt.Sprintf("replication to target %s %s: %s", one.Name, state, display.Printable(one.LastError)))
+		}
+	}
+	return problems
+}

@@ -1,0 +1,177 @@
+package identitycmd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+)
+
+func newAccountCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "account",
+		Short: "Manage accounts, which isolate buckets, users and policies",
+		Long: `An account owns buckets and has its own users, groups, roles and policies. Accounts are isolated
+from each other.
+
+The server's root credentials belong to the first account, and these commands require them. Every
+other account has its own root user, who has full access within that account and none outside it.`,
+		Example: `  holdfast admin account create research --email research@example.com
+  holdfast admin account list
+  holdfast admin account disable research`,
+		Args: cobra.NoArgs,
+	}
+	cmd.AddCommand(newAccountListCmd(cli), newAccountCreateCmd(cli), newAccountNewKeyCmd(cli), newAccountEmailCmd(cli),
+		newAccountToggleCmd(cli, "disable", "Disable an account: reject all requests with its keys and sessions", true),
+		newAccountToggleCmd(cli, "enable", "Enable a disabled account", false), newAccountDeleteCmd(cli))
+	return cmd
+}
+
+func newAccountListCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
+		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
+		Args:    cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			var all struct {
+				Accounts []admin.Account `json:"accounts"`
+			}
+			if err := s.Client.Get(ctx, "accounts", nil, &all); err != nil {
+				return err
+			}
+			if s.JSON {
+				return s.PrintJSON(&all)
+			}
+			t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
+			for i := range all.Accounts {
+				a := &all.Accounts[i]
+				state, created := "enabled", ""
+				if a.Disabled {
+					state = "DISABLED"
+				}
+				if !a.Created.IsZero() {
+					created = a.Created.Format(time.DateOnly)
+				}
+				t.AddRow(a.Name, a.ID, display.OrDash(a.Email), display.OrDash(created), state)
+			}
+			return t.Write(s.Out)
+		}),
+	}
+}
+
+func newAccountCreateCmd(cli *session.CLI) *cobra.Command {
+	var email, id string
+	cmd := &cobra.Command{
+		Use:   "create NAME",
+		Short: "Create an account and print its root credentials",
+		Long: `Creates an account and an access key for its root user. The secret key is shown only once. If you
+lose it, create a new key with "holdfast admin account new-key".`,
+		Example: `  holdfast admin account create research
+  holdfast admin account create research --email research@example.com
+  holdfast admin account create moved --id 123456789012`,
+		Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			return createRootKey(ctx, s, "accounts/create", url.Values{"name": args[:1], "email": {email}, "id": {id}})
+		}),
+	}
+	cmd.Flags().StringVar(&email, "email", "", "e-mail `address` that ACLs can use to refer to the account")
+	cmd.Flags().StringVar(&id, "id", "", "12-digit account ID, to preserve the ID of a migrated account (default: random)")
+	return cmd
+}
+
+func newAccountNewKeyCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
+		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
+		Example: "  holdfast admin account new-key research",
+		Args:    cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			return createRootKey(ctx, s, "accounts/key", url.Values{"name": args[:1]})
+		}),
+	}
+}
+
+// createRootKey creates an access key for an account's root user by calling the admin API at the
+// given path. It prints the account and the key.
+func createRootKey(ctx context.Context, s *session.Session, path string, args url.Values) error {
+	var created admin.NewAccount
+	if err := s.Client.Post(ctx, path, args, &created); err != nil {
+		return err
+	}
+	if s.JSON {
+		return s.PrintJSON(&created)
+	}
+	fmt.Fprintf(s.Out, "account       %s\naccount ID    %s\ncanonical ID  %s\naccess key    %s\nsecret key    %s\n",
+		created.Name, created.ID, created.Canonical, created.AccessKey, created.SecretKey)
+	return nil
+}
+
+func newAccountEmailCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address", Args: cobra.ExactArgs(2),
+		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
+		Example: "  holdfast admin account email research research@example.com",
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			return updateAccount(ctx, s, url.Values{"name": args[:1], "email": args[1:]})
+		}),
+	}
+}
+
+func newAccountToggleCmd(cli *session.CLI, use, short string, disabled bool) *cobra.Command {
+	return &cobra.Command{
+		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
+		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			return updateAccount(ctx, s, url.Values{"name": args, "disabled": {strconv.FormatBool(disabled)}})
+		}),
+	}
+}
+
+func updateAccount(ctx context.Context, s *session.Session, args url.Values) error {
+	var updated admin.Account
+	if err := s.Client.Post(ctx, "accounts/set", args, &updated); err != nil {
+		return err
+	}
+	if s.JSON {
+		return s.PrintJSON(&updated)
+	}
+	state := "enabled"
+	if updated.Disabled {
+		state = "DISABLED"
+	}
+	fmt.Fprintf(s.Out, "Account %s (%s) is %s. E-mail address: %s.\n", updated.Name, updated.ID, state, display.OrDash(updated.Email))
+	return nil
+}
+
+func newAccountDeleteCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use: "delete ACCOUNT", Short: "Delete an empty account", Args: cobra.ExactArgs(1),
+		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
+		Example: "  holdfast admin account delete research",
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			var deleted admin.Account
+			err := s.Client.Post(ctx, "accounts/delete", url.Values{"name": args}, &deleted)
+			var apiErr *session.APIError
+			if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
+				return fmt.Errorf(`%w; run "holdfast admin account list" to see all accounts`, err)
+			}
+			if err != nil || s.JSON {
+				if err == nil {
+					err = s.PrintJSON(&deleted)
+				}
+				return err
+			}
+			fmt.Fprintf(s.Out, "Deleted account %s (%s).\n", deleted.Name, deleted.ID)
+			return nil
+		}),
+	}
+}

@@ -1,0 +1,117 @@
+package local
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"holdfast/cli/cmdline"
+	"holdfast/internal/keyfile"
+	"holdfast/internal/secret"
+)
+
+// This file lets the Holdfast image replace the MinIO image in an existing service definition.
+
+// MinIO's environment variables for the root credentials. Each has a variant with the suffix _FILE
+// that specifies a file instead.
+const (
+	minioEnvUser     = "MINIO_ROOT_USER"
+	minioEnvPassword = "MINIO_ROOT_PASSWORD"
+)
+
+// TrimMinIOCommand removes the leading "minio" if args starts with "minio server". MinIO's image
+// accepts the command with or without the program name.
+func TrimMinIOCommand(args []string) []string {
+	if len(args) > 1 && args[0] == "minio" && args[1] == "server" {
+		return args[1:]
+	}
+	return args
+}
+
+// HasMinIOCredentials reports whether any of MinIO's variables for the root credentials is set.
+func HasMinIOCredentials() bool {
+	return os.Getenv(minioEnvUser)+os.Getenv(minioEnvUser+"_FILE")+
+		os.Getenv(minioEnvPassword)+os.Getenv(minioEnvPassword+"_FILE") != ""
+}
+
+// loadMinIOCredentials returns the root credentials from MinIO's variables.
+func loadMinIOCredentials() (secret.Root, error) {
+	user, userErr := readMinIOVariable(minioEnvUser)
+	password, err := readMinIOVariable(minioEnvPassword)
+	if err := errors.Join(userErr, err); err != nil {
+		return secret.Root{}, err
+	}
+	if password == "minioadmin" {
+		return secret.Root{}, fmt.Errorf(`MinIO's default password is not accepted, because it is public; set %s to a different value, such as the output of "openssl rand -hex 20"`, minioEnvPassword)
+	}
+	root, err := secret.NewRoot(cmdline.Unquote(user), password)
+	if err != nil {
+		return secret.Root{}, fmt.Errorf("%w (in %s and %s)", err, minioEnvUser, minioEnvPassword)
+	}
+	return root, nil
+}
+
+// readMinIOVariable returns the value of the named environment variable. If the variable's _FILE
+// variant is set, it returns the content of that file instead. A relative file name refers to the
+// Docker secret with that name, if one exists.
+func readMinIOVariable(name string) (string, error) {
+	file := os.Getenv(name + "_FILE")
+	if file == "" {
+		value := strings.TrimSpace(os.Getenv(name))
+		if value == "" {
+			return "", fmt.Errorf("the root credentials are incomplete: set %s", name)
+		}
+		return value, nil
+	}
+	if mounted := filepath.Join("/run/secrets", file); !filepath.IsAbs(file) && cmdline.FileExists(mounted) {
+		file = mounted
+	}
+	value, err := keyfile.ReadLine(file)
+	if err != nil {
+		return "", fmt.Errorf("%s_FILE: %w", name, err)
+	}
+	return value, nil
+}
+
+// minioEnvAdvice maps prefixes of MinIO's environment variables to advice on the Holdfast
+// equivalent. The first matching prefix is used.
+var minioEnvAdvice = [][2]string{
+	{"MINIO_ACCESS_KEY", "set HOLDFAST_ROOT_USER instead"},
+	{"MINIO_SECRET_KEY", "set HOLDFAST_ROOT_PASSWORD instead"},
+	{"MINIO_VOLUMES", "set HOLDFAST_DATA instead"},
+	{"MINIO_OPTS", "pass the flags on the command line"},
+	{"MINIO_CONFIG_ENV_FILE", "put the settings in a YAML file and set HOLDFAST_CONFIG"},
+	{"MINIO_ADDRESS", "set HOLDFAST_ADDRESS instead"},
+	{"MINIO_CONSOLE_ADDRESS", "set HOLDFAST_CONSOLE_ADDRESS instead"},
+	{"MINIO_BROWSER_REDIRECT", "remove it, because the console works at any address"},
+	{"MINIO_SERVER_URL", "remove it, because the server uses the address in each request"},
+	{"MINIO_BROWSER", "set HOLDFAST_CONSOLE instead"},
+	{"MINIO_REGION", "set HOLDFAST_REGION instead"},
+	{"MINIO_SITE_REGION", "set HOLDFAST_REGION instead"},
+	{"MINIO_DOMAIN", "set HOLDFAST_DOMAIN instead"},
+	{"MINIO_DEFAULT_BUCKETS", "set HOLDFAST_BUCKETS instead"},
+	{"MINIO_STORAGE_CLASS_", "set HOLDFAST_SCHEME before the first start"},
+	{"MINIO_PROMETHEUS_", "set HOLDFAST_METRICS_TOKEN_FILE and scrape /-/metrics"},
+	{"MINIO_KMS_AUTO_ENCRYPTION", "set default encryption on each bucket"},
+	{"MINIO_KMS_", "use the built-in key service, or set HOLDFAST_VAULT_ADDRESS"},
+	{"MINIO_IDENTITY_OPENID_", "set HOLDFAST_OIDC_ISSUER and HOLDFAST_OIDC_CLIENT_ID instead"},
+	{"MINIO_NOTIFY_", `create the target with "holdfast admin target add"`},
+	{"MINIO_AUDIT_", "set HOLDFAST_AUDIT_LOG and HOLDFAST_AUDIT_TARGET instead"},
+	{"MINIO_", "remove it, because Holdfast has no such setting"},
+}
+
+// minioEnvWarning returns a warning if name is a MinIO variable that has no effect, and otherwise
+// the empty string.
+func minioEnvWarning(name string) string {
+	if base := strings.TrimSuffix(name, "_FILE"); base == minioEnvUser || base == minioEnvPassword {
+		return ""
+	}
+	for _, advice := range minioEnvAdvice {
+		if strings.HasPrefix(name, advice[0]) {
+			return "environment variable " + name + " is ignored; " + advice[1]
+		}
+	}
+	return ""
+}

@@ -1,0 +1,116 @@
+// Package session connects the "holdfast admin" commands to a cluster. CLI holds their shared
+// flags, and Session holds the client and the output of one invocation.
+package session
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/local"
+)
+
+// CLI holds the flags that the "holdfast admin" commands share.
+type CLI struct {
+	endpoints              []string
+	ca                     string
+	accessKey              string
+	secretKeyFile          string
+	credentialsFile        string
+	Region                 string
+	JSON                   bool
+	Interval               time.Duration
+	Installed              installedPaths
+	UsesPackageCredentials bool // the credentials were read from the installed package
+}
+
+// minInterval is the shortest allowed --interval. Faster polling could overload the cluster.
+const minInterval = 200 * time.Millisecond
+
+// NewCLI defines the shared flags in p, and returns the CLI that receives their values.
+func NewCLI(p *pflag.FlagSet) *CLI {
+	f := &CLI{Installed: packagePaths()}
+	p.StringArrayVar(&f.endpoints, "endpoint", []string{local.DefaultEndpoint}, "S3 `URL` of a node; repeatable or comma-separated")
+	cmdline.PathVar(p, &f.ca, "ca", "", "PEM `file` with CA certificates (default: the system CAs and a local server's CA; see \"holdfast admin --help\")")
+	p.StringVar(&f.accessKey, "access-key", "", "access key; requires --secret-key-file")
+	cmdline.PathVar(p, &f.secretKeyFile, "secret-key-file", "", "`file` containing only the secret key, mode 0600")
+	cmdline.PathVar(p, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
+	p.StringVar(&f.Region, "region", local.DefaultRegion, "region of the server, used to sign requests")
+	cmdline.BoolVar(p, &f.JSON, "json", false, "print JSON; with --watch or --wait, one object per line")
+	cmdline.DurationVar(p, &f.Interval, "interval", 2*time.Second, "refresh interval for --watch and --wait")
+	return f
+}
+
+// Session holds the state of a single admin command invocation.
+type Session struct {
+	*CLI
+	Client  *Client
+	Out     *display.Screen
+	Prompt  display.Prompter
+	Version string // of this program
+}
+
+// WithSession returns a cobra RunE function that sets up a session and calls fn with it.
+func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
+	return func(cmd *cobra.Command, args []string) error {
+		// Read only the shared flags from the environment. Flags such as --force must be given on
+		// the command line.
+		connection := cmd.InheritedFlags()
+		if err := cmdline.ApplyEnv(connection); err != nil {
+			return err
+		}
+		// Warn about unknown variables, because a misspelled endpoint variable could send the
+		// command to the wrong cluster.
+		for _, text := range local.EnvWarnings(cmd.Root(), os.Environ(), true) {
+			fmt.Fprintln(cmd.ErrOrStderr(), "holdfast: warning:", text)
+		}
+		if cli.Interval < minInterval {
+			return fmt.Errorf("--interval %s is too short: use at least %s", cli.Interval, minInterval)
+		}
+		if !connection.Changed("endpoint") {
+			cli.endpoints = []string{cmp.Or(local.FindDevEndpoint(local.DevDir), local.DefaultEndpoint)}
+		}
+		client, err := cli.connect()
+		if err != nil {
+			return err
+		}
+		defer client.close()
+		s := &Session{CLI: cli, Client: client, Out: display.NewScreen(cmd.OutOrStdout()), Prompt: display.NewPrompter(cmd), Version: cmd.Root().Version}
+		err = fn(cmd.Context(), s, args)
+		var apiErr *APIError
+		if cli.JSON && errors.As(err, &apiErr) { // Scripts read the error code from stdout.
+			if printErr := s.PrintJSON(apiErr); printErr != nil {
+				return printErr
+			}
+		}
+		return err
+	}
+}
+
+// PrintJSON prints v as one line of JSON.
+func (s *Session) PrintJSON(v any) error {
+	text, err := json.Marshal(v)
+	if err != nil {
+		return err
+	}
+	_, err = fmt.Fprintf(s.Out, "%s\n", text)
+	return err
+}
+
+// PrintResult prints the formatted message, or prints result as JSON if --json is set.
+func (s *Session) PrintResult(result any, format string, args ...any) error {
+	if s.JSON {
+		return s.PrintJSON(result)
+	}
+	_, err := fmt.Fprintf(s.Out, format+"\n", args...)
+	return err
+}
