@@ -7,6 +7,9 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/bucketconfig"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/logging"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
@@ -54,7 +57,7 @@ func (c *call) loggedBucket() *object.BucketInfo {
 	}
 	b := c.cachedBucket
 	// the request was rejected before the bucket lookup
-	if b == nil && c.route.op != "CreateBucket" && validBucketName(c.bucket) && !kind.Is(c.err, kind.NoSuchBucket) {
+	if b == nil && c.route.op != "CreateBucket" && params.ValidBucketName(c.bucket) && !kind.Is(c.err, kind.NoSuchBucket) {
 		b = c.tryLookupBucket(c.bucket)
 	}
 	return bucketIfLogged(b)
@@ -63,20 +66,18 @@ func (c *call) loggedBucket() *object.BucketInfo {
 // loggedSourceBucket returns the source bucket of a copy if it has access logging enabled, and nil
 // otherwise.
 func (c *call) loggedSourceBucket() *object.BucketInfo {
-	if c.s.cfg.AccessLogs == nil || !c.isCopy() || c.principal == nil {
+	if c.s.cfg.AccessLogs == nil || !c.route.isCopy() || c.principal == nil {
 		return nil
 	}
-	src, err := parseCopySource(c.header(headerCopySource))
-	if err != nil || !validBucketName(src.Bucket) {
+	src, err := params.ParseCopySource(c.header(params.HeaderCopySource))
+	if err != nil || !params.ValidBucketName(src.Bucket) {
 		return nil
 	}
 	return bucketIfLogged(c.tryLookupBucket(src.Bucket))
 }
 
-func (c *call) isCopy() bool { return c.route.op == "CopyObject" || c.route.op == "UploadPartCopy" }
-
 func bucketIfLogged(b *object.BucketInfo) *object.BucketInfo {
-	if b == nil || len(b.Documents[settingLogging]) == 0 {
+	if b == nil || len(b.Documents[object.DocumentLogging]) == 0 {
 		return nil
 	}
 	return b
@@ -95,7 +96,7 @@ func (c *call) tryLookupBucket(bucket string) *object.BucketInfo {
 // logAccess adds the request to the access log of its bucket. For DeleteObjects it also adds one
 // record per object.
 func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
-	config, document := c.s.rulesFor(b).logging, string(b.Documents[settingLogging])
+	config, document := c.s.buckets.Rules(b).Logging, string(b.Documents[object.DocumentLogging])
 	if config == nil {
 		return
 	}
@@ -105,8 +106,8 @@ func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 		d := &c.deletes[i]
 		one := newSubRecord(r, "BATCH.DELETE.OBJECT", d.Key, d.VersionID)
 		if one.Status = http.StatusNoContent; d.err != nil {
-			refused := toAPIError(d.err)
-			one.Status, one.Error = refused.status, refused.code
+			refused := s3err.Of(d.err)
+			one.Status, one.Error = refused.Status, refused.Code
 		}
 		if d.result.Removed {
 			one.Size = d.result.Size
@@ -117,20 +118,20 @@ func (c *call) logAccess(b *object.BucketInfo, e *audit.Entry) {
 
 // logCopySource records the read side of a copy in the access log of the source bucket.
 func (c *call) logCopySource(b *object.BucketInfo, e *audit.Entry) {
-	config := c.s.rulesFor(b).logging
+	config := c.s.buckets.Rules(b).Logging
 	if config == nil || e.API.Source == nil {
 		return
 	}
 	r := newSubRecord(c.newLogRecord(b, e), logOperationName(c)+"_GET", e.API.Source.Object, e.API.Source.VersionID)
 	r.Size = c.objectSize()
-	c.s.cfg.AccessLogs.Add(config, string(b.Documents[settingLogging]), r)
+	c.s.cfg.AccessLogs.Add(config, string(b.Documents[object.DocumentLogging]), r)
 }
 
 // newSubRecord returns the log record for one sub-operation of a request. As on AWS, it omits the
 // fields that describe the request as a whole.
 func newSubRecord(parent *logging.Record, operation, key, version string) *logging.Record {
 	r := *parent
-	r.Operation, r.Key, r.VersionID = operation, kind.TruncateMessage(key, object.MaxKeyLen), kind.TruncateMessage(version, maxVersionID)
+	r.Operation, r.Key, r.VersionID = operation, kind.TruncateMessage(key, object.MaxKeyLen), kind.TruncateMessage(version, params.MaxVersionID)
 	r.URI, r.Referer, r.UserAgent = "", "", ""
 	r.Sent, r.Size, r.Total, r.TurnAround = logging.Unknown, logging.Unknown, logging.Unknown, logging.Unknown
 	return &r
@@ -141,7 +142,7 @@ func (c *call) newLogRecord(b *object.BucketInfo, e *audit.Entry) *logging.Recor
 		Owner: b.Owner, Bucket: b.Name, Time: c.start, RemoteIP: e.RemoteHost, RequestID: e.RequestID, Operation: logOperationName(c), Key: kind.TruncateMessage(c.key, object.MaxKeyLen),
 		Method: c.r.Method, URI: kind.TruncateMessage(c.r.RequestURI, maxLoggedURI), Protocol: c.r.Proto, Status: e.API.StatusCode, Error: e.Error, Sent: e.API.Sent, Size: c.objectSize(),
 		Total: time.Duration(e.API.TookNS).Milliseconds(), TurnAround: c.turnaroundMillis(), Referer: kind.TruncateMessage(c.r.Referer(), maxLoggedText), UserAgent: kind.TruncateMessage(c.r.UserAgent(), maxLoggedText),
-		VersionID: kind.TruncateMessage(c.query.get("versionId"), maxVersionID), HostID: hostID, Host: kind.TruncateMessage(c.r.Host, maxLoggedText), TLS: c.r.TLS, ByACL: c.byACL,
+		VersionID: kind.TruncateMessage(c.query.Get("versionId"), params.MaxVersionID), HostID: hostID, Host: kind.TruncateMessage(c.r.Host, maxLoggedText), TLS: c.r.TLS, ByACL: c.byACL,
 	}
 	if e.User == "" {
 		return r
@@ -175,8 +176,8 @@ func (c *call) turnaroundMillis() int64 {
 
 // objectSize returns the size in bytes of the object that the request wrote, read or deleted.
 func (c *call) objectSize() int64 {
-	if c.resultSize != nil {
-		return *c.resultSize
+	if c.w.resultSize != nil {
+		return *c.w.resultSize
 	}
 	if c.w.status >= http.StatusMultipleChoices {
 		return logging.Unknown
@@ -186,8 +187,8 @@ func (c *call) objectSize() int64 {
 	case opPutObject, "UploadPart":
 		return c.payload.DecodedLength
 	case "GetObject", "HeadObject":
-		text = responseHeader(h, "Content-Length")
-		if _, size, ranged := strings.Cut(responseHeader(h, "Content-Range"), "/"); ranged {
+		text = params.First(h["Content-Length"])
+		if _, size, ranged := strings.Cut(params.First(h["Content-Range"]), "/"); ranged {
 			text = size
 		}
 	}
@@ -229,7 +230,7 @@ func logOperationName(c *call) string {
 		resource = "BUCKET"
 	default:
 		resource = strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
-		if name == settingTagging && c.level == levelObject {
+		if name == bucketconfig.SettingTagging && c.level == levelObject {
 			resource = "OBJECT_TAGGING"
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"holdfast/api/accesslog"
+	"holdfast/api/s3/params"
 	"holdfast/bucket/logging"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -130,7 +131,7 @@ func TestLogOperationNamesMatchAWS(t *testing.T) {
 		if c.target, err = parseTarget(r, nil); err != nil {
 			t.Fatal(err)
 		}
-		if c.query, err = parseQuery(nil, r.URL.RawQuery); err != nil {
+		if c.query, err = params.ParseQuery(nil, r.URL.RawQuery); err != nil {
 			t.Fatal(err)
 		}
 		c.route = b.server.router.find(c)

@@ -90,7 +90,7 @@ func (c *call) folderFilter() *authz.BucketFilter {
 func (c *call) isActionAllowed(action string, scope authz.Scope, b *object.BucketInfo) bool {
 	if scope != authz.ScopeAccount {
 		r := c.authzRequest()
-		r.Key, r.Version = cmp.Or(c.key, c.query.get("prefix")+"x"), ""
+		r.Key, r.Version = cmp.Or(c.key, c.query.Get("prefix")+"x"), ""
 		return b != nil && c.s.authorizer.AuthorizeAction(c.ctx, r, action, scope).Err == nil
 	}
 	own := c.s.authorizer.NewBucketFilter(c.authzRequest(), action)

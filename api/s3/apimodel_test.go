@@ -94,7 +94,7 @@ func TestAllRequestMembersAreHandled(t *testing.T) {
 	maps.Copy(listed, rejectedMembers())
 	checked := 0
 	for _, r := range routeExpressions(t, x) {
-		read := x.reachableStrings("s3", x.imports[r.decl], r.run, &ast.Ident{Name: "checkHeaders"})
+		read := x.reachableStrings("s3", strings.TrimSpace(r.query), x.imports[r.decl], r.run, &ast.Ident{Name: "checkHeaders"})
 		for _, m := range members[r.op] {
 			checked++
 			if isMemberRead(read, r.query, m) {

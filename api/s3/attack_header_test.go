@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/api/s3/params"
 	"holdfast/identity/sigv4"
 )
 
@@ -188,8 +189,8 @@ func TestAttack_A17_ResponsesAreNotSniffed(t *testing.T) {
 	b.wantStatus(200, b.do("PUT", "/docs", ""))
 	b.wantStatus(200, b.do("PUT", "/docs/page", "<script>", "Content-Type", "text/plain"))
 	b.makePublic()
-	for _, o := range overridable {
-		b.wantError(400, "InvalidRequest", b.doAs(nil, "GET", "/docs/page?"+o.argument+"=text/html", ""))
+	for _, o := range params.Overridable {
+		b.wantError(400, "InvalidRequest", b.doAs(nil, "GET", "/docs/page?"+o.Argument+"=text/html", ""))
 	}
 	u := b.request("GET", "/docs/page?response-content-type=text/html", "")
 	u.URL = sigv4.Presign(u, testCredentials, "us-east-1", "s3", testTime, time.Minute)

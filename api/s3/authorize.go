@@ -1,7 +1,12 @@
 package s3
 
 import (
+	"net/http"
+
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
+	"holdfast/exchange/importer"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/internal/id"
@@ -131,7 +136,7 @@ func (c *call) hideNotFound(err error) error {
 	case len(n) == 0 || c.level != levelObject:
 		return err
 	case n[0].Scope == authz.ScopeCopySource:
-		src, bad := parseCopySource(c.header(headerCopySource))
+		src, bad := params.ParseCopySource(c.header(params.HeaderCopySource))
 		if bad != nil {
 			return err
 		}
@@ -143,10 +148,10 @@ func (c *call) hideNotFound(err error) error {
 	if missing != nil {
 		return err
 	}
-	rules := c.s.authzBucket(&b)
+	rules := c.s.buckets.AuthzBucket(&b)
 	if c.applyDecision(c.s.authorizer.AuthorizeNotFound(c.ctx, c.authzRequest(), &rules, key)) != nil {
-		c.errorHeaders = nil
-		return authz.WithMissingAction(standardError(kind.AccessDenied), policy.ListBucket)
+		c.w.errorHeaders = nil
+		return authz.WithMissingAction(s3err.Standard(kind.AccessDenied), policy.ListBucket)
 	}
 	return err
 }
@@ -154,16 +159,32 @@ func (c *call) hideNotFound(err error) error {
 // canBypassGovernance reports whether the request asks to bypass governance retention and the
 // caller has permission to do so for key.
 func (c *call) canBypassGovernance(key string) bool {
-	return c.isHeaderTrue(headerLockBypass) && c.authorizeKeyAction(policy.BypassGovernanceRetention, authz.ScopeKey, key) == nil
+	return params.IsTrue(c.r.Header, headerLockBypass) && c.authorizeKeyAction(policy.BypassGovernanceRetention, authz.ScopeKey, key) == nil
 }
 
 // authorizeDeleteEntry authorizes one entry of a DeleteObjects request.
 func (c *call) authorizeDeleteEntry(entry *deleteEntry) error {
 	r := c.authzRequest()
 	r.Key, r.Version = entry.Key, entry.VersionID
-	err := c.applyDecision(c.s.authorizer.AuthorizeDeleteEntry(c.ctx, r, entry.etag, comparesContent(&entry.Condition)))
+	err := c.applyDecision(c.s.authorizer.AuthorizeDeleteEntry(c.ctx, r, entry.etag, params.ComparesContent(&entry.Condition)))
 	if authz.IsObjectMissing(err) { // the caller may know that the object is missing, so report a failed condition
-		return standardError(kind.NoSuchKeyCondition)
+		return s3err.Standard(kind.NoSuchKeyCondition)
 	}
 	return err
+}
+
+// rejectIfImporting rejects object writes while the bucket is being imported. Clients must write to
+// the source store until the operator switches over to this bucket.
+func (c *call) rejectIfImporting() error {
+	if c.r.Method == http.MethodGet || c.r.Method == http.MethodHead || c.level != levelObject && c.route.op != "DeleteObjects" {
+		return nil
+	}
+	b, err := c.bucketInfo()
+	if err != nil {
+		return err
+	}
+	if source, importing := b.Documents[importer.Setting]; importing {
+		return importer.WriteBlockedError(string(source))
+	}
+	return nil
 }

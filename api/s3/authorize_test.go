@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/api/s3/bucketconfig"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
@@ -334,7 +335,7 @@ func TestACLShowsCurrentAccountNames(t *testing.T) {
 	b := newTestServer(t)
 	b.wantStatus(200, b.do("PUT", "/docs", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
 	info := b.engine.buckets["docs"]
-	info.Documents[settingACL] = bytes.ReplaceAll(info.Documents[settingACL], []byte(">root<"), []byte(">before<"))
+	info.Documents[bucketconfig.SettingACL] = bytes.ReplaceAll(info.Documents[bucketconfig.SettingACL], []byte(">root<"), []byte(">before<"))
 	if got := b.wantStatus(200, b.do("GET", "/docs?acl", "")); strings.Contains(got.body, "before") || strings.Count(got.body, "<DisplayName>root<") != 2 {
 		t.Error(got.body)
 	}
@@ -413,7 +414,7 @@ func TestAttack_A19_BypassRequiresPermission(t *testing.T) {
 }
 
 func TestAttack_A19_CorruptSettingsFailClosed(t *testing.T) {
-	for _, name := range []string{settingLock, settingPolicy, settingPublicAccess, settingOwnership} {
+	for _, name := range []string{bucketconfig.SettingLock, bucketconfig.SettingPolicy, bucketconfig.SettingPublicAccess, bucketconfig.SettingOwnership} {
 		b := newTestServer(t, withOtherIdentity(rootIdentity(otherAccount))).createDocsBucket("k")
 		b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, allS3Actions)))
 		info := b.engine.buckets["docs"]
@@ -423,7 +424,7 @@ func TestAttack_A19_CorruptSettingsFailClosed(t *testing.T) {
 		if got := b.doAs(nil, "GET", "/docs/k", ""); got.StatusCode == 200 {
 			t.Errorf("anonymous GET succeeded despite corrupt %s: %d", name, got.StatusCode)
 		}
-		if name != settingLock {
+		if name != bucketconfig.SettingLock {
 			continue
 		}
 		if got := b.do("PUT", "/docs/new", "x"); got.StatusCode < 500 {

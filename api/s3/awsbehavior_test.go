@@ -11,13 +11,14 @@ import (
 	"testing"
 
 	"holdfast/api/accesslog"
+	"holdfast/api/s3/params"
 	"holdfast/identity/sigv4"
 	"holdfast/object"
 )
 
 func TestStorageClassIsReported(t *testing.T) {
 	b := newTestServer(t).createDocsBucket()
-	for _, class := range storageClasses[1:] {
+	for _, class := range params.StorageClasses[1:] {
 		b.wantStatus(200, b.do("PUT", "/docs/k", "x", "x-amz-storage-class", class))
 		header, restore := class, ""
 		switch class {

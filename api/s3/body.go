@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"context"
 	"errors"
 	"io"
 	"net/http"
@@ -10,11 +11,19 @@ import (
 	"holdfast/internal/budget"
 	"holdfast/internal/kind"
 	"holdfast/internal/trace"
+	"holdfast/internal/xmlio"
 )
 
 // maxSmallBody is the size in bytes up to which the memory used by a request body is considered
 // negligible.
 const maxSmallBody = 64 << 10
+
+// bodyPool limits the memory that request bodies use, and tracks the clients that are still sending.
+type bodyPool struct {
+	documents   *budget.Budget // memory for bodies that are buffered in full
+	senders     budget.Senders // requests that are receiving such a body
+	largeBodies budget.Senders // bodies larger than maxSmallBody or of unknown length
+}
 
 // requestBody wraps the body of an HTTP request. It extends the read deadline while data flows, so
 // that slow clients succeed and stalled clients time out. It also maps read errors to error kinds.
@@ -27,7 +36,10 @@ type requestBody struct {
 	hardDeadline time.Time // deadline for the whole body; zero for none
 	finishedAt   time.Time // when EOF was reached
 	eof          bool      // the body was read completely
-	large        bool      // registered in Server.largeBodies
+	large        bool      // registered in pool.largeBodies
+	pool         *bodyPool
+	reserved     int64     // bytes reserved from pool.documents
+	document     *bodyText // set once a buffered body has been read
 }
 
 func (b *requestBody) Read(p []byte) (int, error) {
@@ -101,5 +113,35 @@ func (b *requestBody) drainAfterError(r *http.Request) {
 func (b *requestBody) limitDrainTime() {
 	if b.ReadCloser != nil && !b.eof && !b.Aborted.Load() {
 		_ = b.w.control.SetReadDeadline(time.Now().Add(b.w.idle))
+	}
+}
+
+// reserveMemory waits for memory to buffer a body. While the body is being received, the request
+// may be aborted if it is slow and other requests need the memory.
+func (b *requestBody) reserveMemory(ctx context.Context, bytes int64) error {
+	if err := b.pool.documents.Acquire(ctx, bytes); err != nil {
+		return err
+	}
+	b.reserved += bytes
+	b.pool.senders.Add(b)
+	return nil
+}
+
+// releaseExcessMemory shrinks the request's memory reservation to the amount needed to hold and
+// parse the received body.
+func (b *requestBody) releaseExcessMemory(body string) {
+	b.pool.senders.Remove(b)
+	rest := b.reserved - 2*int64(len(body)) - xmlio.Footprint(body)
+	b.reserved -= rest
+	b.pool.documents.Release(rest)
+}
+
+// releaseMemory releases the request's whole reservation. It runs at the end of every request and
+// may also be called earlier.
+func (b *requestBody) releaseMemory() {
+	if b.reserved > 0 {
+		b.pool.senders.Remove(b)
+		b.pool.documents.Release(b.reserved)
+		b.reserved = 0
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"unicode/utf16"
 
+	"holdfast/api/s3/bucketconfig"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
@@ -107,14 +108,14 @@ func TestPolicyWithoutIDsMatchesByARN(t *testing.T) {
 	b := newTestServer(t, withOtherIdentity(who)).createDocsBucket("k")
 	info := b.engine.buckets["docs"]
 	stored := " " + docsBucketPolicy("Allow", `{"AWS":["arn:aws:iam::111122223333:user/ann","arn:aws:iam::111122223333:user/gone"]}`, "s3:GetObject") + "\n"
-	info.Documents = map[string][]byte{settingPolicy: []byte(stored)}
+	info.Documents = map[string][]byte{bucketconfig.SettingPolicy: []byte(stored)}
 	b.engine.buckets["docs"] = info
 	b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 	if got := b.wantStatus(200, b.do("GET", "/docs?policy", "")).body; got != stored {
 		t.Errorf("got %q", got)
 	}
 	// The IDs are also ignored if an older node has replaced the policy since.
-	info.Documents[settingPolicyIDs] = []byte(`{"of":"00","ids":{"arn:aws:iam::111122223333:user/ann":"AIDAANN"}}`)
+	info.Documents[bucketconfig.SettingPolicyIDs] = []byte(`{"of":"00","ids":{"arn:aws:iam::111122223333:user/ann":"AIDAANN"}}`)
 	b.wantStatus(200, b.doAs(&otherCredentials, "GET", "/docs/k", ""))
 }
 

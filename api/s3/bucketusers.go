@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"holdfast/api/permissions"
+	"holdfast/api/s3/bucketconfig"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 )
@@ -21,17 +22,17 @@ func (s *Server) ListBucketUsers(ctx context.Context, lister PrincipalLister, bu
 	if err != nil {
 		return found, err
 	}
-	r := s.rulesFor(&b)
-	people, err := lister.UsersAndRoles(ctx, r.account)
+	r := s.buckets.Rules(&b)
+	people, err := lister.UsersAndRoles(ctx, r.Account)
 	if err != nil {
 		return found, err
 	}
 	accessFor := func(who *access.Identity) []policy.Access {
-		p := policy.Policies{Identity: who.Policies, Bucket: r.policy, RestrictPublicBuckets: r.block.RestrictPublicBuckets, RootAccessRemoved: r.bindsRoot}
-		return policy.ListAccess(&policy.Request{Principal: who.Principal, Keys: who.Tags, Time: s.cfg.Now(), Resource: policy.Resource{BucketOwner: r.account}}, &p, bucket)
+		p := policy.Policies{Identity: who.Policies, Bucket: r.Policy, RestrictPublicBuckets: r.Block.RestrictPublicBuckets, RootAccessRemoved: r.BindsRoot}
+		return policy.ListAccess(&policy.Request{Principal: who.Principal, Keys: who.Tags, Time: s.cfg.Now(), Resource: policy.Resource{BucketOwner: r.Account}}, &p, bucket)
 	}
 	found.Everyone = accessFor(access.Anonymous())
-	found.Others = len(b.Documents[settingPolicy]) > 0 || r.aclsEnabled() && len(b.Documents[settingACL]) > 0
+	found.Others = len(b.Documents[bucketconfig.SettingPolicy]) > 0 || r.ACLsEnabled() && len(b.Documents[bucketconfig.SettingACL]) > 0
 	for i := range people {
 		if ctx.Err() != nil {
 			return found, ctx.Err()

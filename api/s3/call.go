@@ -4,17 +4,17 @@ import (
 	"context"
 	"io"
 	"net/http"
-	"strings"
 	"time"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/acl"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/object"
-	"holdfast/seal"
 )
 
 // Headers included in every response, spelled exactly as they are sent.
@@ -28,12 +28,12 @@ const (
 // call holds the state of one request. Handlers read from it and write the response to w.
 type call struct {
 	s      *Server
-	w      *response
+	w      response
 	r      *http.Request
 	ctx    context.Context //nolint:containedctx // a call is a request: it lives as long as its context
 	route  *route
 	target // bucket, key
-	query  query
+	query  params.Query
 
 	id            string
 	start         time.Time
@@ -45,52 +45,33 @@ type call struct {
 	body          requestBody
 	err           error // the error returned to the client, for logging
 	deletes       []deleteEntry
-	resultSize    *int64 // size of the object that was created or deleted, if the headers do not show it
-	delegated     bool   // handled by another API, which writes its own audit entry
+	delegated     bool // handled by another API, which writes its own audit entry
 	// authorized is set once the request has passed authorization and may have modified state.
 	authorized bool
 
 	recordedKeys map[string][]string // condition keys of an earlier request; see CheckReplication
 
-	secure         bool
-	sse            seal.SSE            // server-managed encryption of the object or copy destination
-	customer       *seal.CustomerKey   // SSE-C key of the object or copy destination, or nil
-	sourceCustomer *seal.CustomerKey   // SSE-C key of the copy source, or nil
-	customerSent   bool                // the request has an SSE-C header
-	errorHeaders   []headerOverride    // headers to include in an error response
-	cachedBucket   *object.BucketInfo  // result of bucketInfo
-	principal      *access.Identity    // nil until authorization starts
-	bucketFilter   *authz.BucketFilter // set if the caller cannot list all buckets
-	conditions     *policy.Cache       // nil unless the request is authorized for many keys
-	byACL          bool                // access was granted by an ACL, not by a policy
-	objectLookup   authz.Lookup        // the object, if authorization looked it up
-	sourceLookup   authz.Lookup        // the copy source, if authorization looked it up
-	newACL         struct {            // result of newObjectACL
+	keys         params.Encryption
+	cachedBucket *object.BucketInfo  // result of bucketInfo
+	principal    *access.Identity    // nil until authorization starts
+	bucketFilter *authz.BucketFilter // set if the caller cannot list all buckets
+	conditions   *policy.Cache       // nil unless the request is authorized for many keys
+	byACL        bool                // access was granted by an ACL, not by a policy
+	objectLookup authz.Lookup        // the object, if authorization looked it up
+	sourceLookup authz.Lookup        // the copy source, if authorization looked it up
+	newACL       struct {            // result of newObjectACL
 		list *acl.List
 		err  error
 	}
-	document      *bodyText // set once the body has been read
-	formToken     string    // session token from a POST form
-	reservedBytes int64     // bytes reserved from documentMemory
+	formToken string // session token from a POST form
 
 	// These fields are stored inline to avoid small allocations on every request.
-	response  response
-	content   reauthReader
-	requestID [1]string
-	queryBuf  [8]param
+	content  reauthReader
+	queryBuf [8]params.Param
 }
 
 // header returns the first value of a request header, or "". The name must be canonical.
-func (c *call) header(name string) string {
-	if v := c.r.Header[name]; len(v) > 0 {
-		return v[0]
-	}
-	return ""
-}
-
-// isHeaderTrue reports whether a request header has the value "true". It ignores case because older
-// botocore releases send "True".
-func (c *call) isHeaderTrue(name string) bool { return strings.EqualFold(c.header(name), "true") }
+func (c *call) header(name string) string { return params.First(c.r.Header[name]) }
 
 // openBody returns a reader for the decoded request body, and the body's size. The reader verifies
 // the body against the request's signature. The trailers are available after the body has been read
@@ -98,7 +79,7 @@ func (c *call) isHeaderTrue(name string) bool { return strings.EqualFold(c.heade
 func (c *call) openBody() (body io.Reader, size int64, trailers func() map[string]string, err error) {
 	size = c.payload.DecodedLength
 	if size < 0 {
-		return nil, 0, nil, standardError(kind.MissingContentLength)
+		return nil, 0, nil, s3err.Standard(kind.MissingContentLength)
 	}
 	body, trailers, err = c.s.verifier.Body(c.r, c.identity, c.payload)
 	return body, size, trailers, err
@@ -107,8 +88,8 @@ func (c *call) openBody() (body io.Reader, size int64, trailers func() map[strin
 // bucketInfo returns the request's bucket. The result is cached for the request.
 func (c *call) bucketInfo() (*object.BucketInfo, error) {
 	if c.cachedBucket == nil {
-		if !validBucketName(c.bucket) {
-			return nil, standardError(kind.InvalidBucketName)
+		if !params.ValidBucketName(c.bucket) {
+			return nil, s3err.Standard(kind.InvalidBucketName)
 		}
 		b, err := c.s.cfg.Engine.HeadBucket(c.ctx, c.bucket)
 		if err != nil {
@@ -117,10 +98,4 @@ func (c *call) bucketInfo() (*object.BucketInfo, error) {
 		c.cachedBucket = &b
 	}
 	return c.cachedBucket, nil
-}
-
-// zeroKeys erases the request's SSE-C keys from memory.
-func (c *call) zeroKeys() {
-	c.customer.Zero()
-	c.sourceCustomer.Zero()
 }

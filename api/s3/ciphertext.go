@@ -1,26 +1,17 @@
 package s3
 
 import (
-	"context"
 	"net/http"
 	"strings"
 
 	"holdfast/api/s3/authz"
-	"holdfast/bucket/encryption"
+	"holdfast/api/s3/params"
 	"holdfast/bucket/notification"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/object"
 	"holdfast/object/ciphertext"
 )
-
-// ciphertextStore reads and writes SSE-C versions without their keys. It is used to import and
-// rescue objects.
-type ciphertextStore interface {
-	SupportsCiphertext() bool
-	OpenSealed(ctx context.Context, bucket, key, version string) (*object.SealedVersion, error)
-	RestoreSealed(ctx context.Context, a *object.Adoption) (missing int, err error)
-}
 
 // canTransferCiphertext reports whether the caller is an unrestricted root user and the request's
 // signature covers the ciphertext header.
@@ -37,12 +28,12 @@ func (c *call) canTransferCiphertext() bool {
 
 // authorizeCiphertext checks that the caller may transfer ciphertext to or from the bucket. This
 // check is in addition to the operation's normal authorization.
-func (c *call) authorizeCiphertext() error {
+func (c *call) authorizeCiphertext() (*object.BucketInfo, error) {
 	b, err := c.bucketInfo()
-	if err == nil && (!c.canTransferCiphertext() || c.s.accountID(b.Owner) != c.principal.Account.ID) {
-		return kind.New(kind.AccessDenied, "Only the root user of the bucket's account can transfer SSE-C objects without their keys.")
+	if err == nil && (!c.canTransferCiphertext() || c.s.buckets.AccountID(b.Owner) != c.principal.Account.ID) {
+		return nil, kind.New(kind.AccessDenied, "Only the root user of the bucket's account can transfer SSE-C objects without their keys.")
 	}
-	return err
+	return b, err
 }
 
 // setCiphertextSupportHeader sets the response header that indicates whether the caller can upload
@@ -59,7 +50,7 @@ func (c *call) setCiphertextSupportHeader(h *headers) {
 
 // serveCiphertext implements GetObject and HeadObject for the ciphertext of an SSE-C version.
 func (c *call) serveCiphertext(version string) error {
-	if err := c.authorizeCiphertext(); err != nil {
+	if _, err := c.authorizeCiphertext(); err != nil {
 		return err
 	}
 	v, err := c.s.cfg.Engine.OpenSealed(c.ctx, c.bucket, c.key, version)
@@ -77,35 +68,34 @@ func (c *call) serveCiphertext(version string) error {
 	c.setObjectHeaders(&h, &object.Reader{Info: v.Info, Length: ciphertext.BodySize(v.Records)}, nil)
 	h.set(ciphertext.Header, descriptor)
 	c.w.status = http.StatusOK
-	c.publishAccessEvent(&v.Info, c.accessEventName())
+	c.publishAccessEvent(&v.Info, accessEventName(c.r.Method))
 	if c.r.Method == head {
 		c.w.WriteHeader(http.StatusOK)
 		return nil
 	}
-	return v.WriteFrames(c.ctx, c.w, 0, len(v.Records))
+	return v.WriteFrames(c.ctx, &c.w, 0, len(v.Records))
 }
 
 // putCiphertext implements PutObject for the ciphertext of an SSE-C version. It reports the
 // transfer state in the same way as putReplica.
 func (c *call) putCiphertext(attributes object.Attributes) error {
-	for _, name := range []string{ifMatch, ifNoneMatch} {
+	for _, name := range []string{params.IfMatch, params.IfNoneMatch} {
 		if _, ok := c.r.Header[name]; ok {
-			return unsupportedConditionError(name, "An upload of ciphertext cannot be conditional")
+			return params.UnsupportedConditionError(name, "An upload of ciphertext cannot be conditional")
 		}
 	}
-	if err := c.authorizeCiphertext(); err != nil {
+	b, err := c.authorizeCiphertext()
+	if err != nil {
 		return err
 	}
 	descriptor, err := ciphertext.Parse(c.header(ciphertext.Header))
 	if err != nil {
 		return err
 	}
-	conf, err := c.bucketEncryption()
-	if err != nil {
+	sealed := &object.SealedData{Descriptor: descriptor, RotationDenied: c.authorizeKeyAction(policy.UpdateObjectEncryption, authz.ScopeKey, c.key)}
+	if err := c.s.buckets.ApplySSECBlock(b, sealed); err != nil {
 		return err
 	}
-	sealed := &object.SealedData{Descriptor: descriptor, RotationDenied: c.authorizeKeyAction(policy.UpdateObjectEncryption, authz.ScopeKey, c.key)}
-	c.applySSECBlock(sealed, conf)
 	if sealed.Body, err = c.openTransferBody(); err != nil {
 		return err
 	}
@@ -114,14 +104,6 @@ func (c *call) putCiphertext(attributes object.Attributes) error {
 	if err != nil {
 		return err
 	}
-	c.sendTransferState(ciphertext.Header, missing)
+	c.w.sendTransferState(ciphertext.Header, missing)
 	return nil
-}
-
-// applySSECBlock marks sealed as blocked if the bucket blocks SSE-C, so that no new version is
-// created from it.
-func (c *call) applySSECBlock(sealed *object.SealedData, conf *encryption.Config) {
-	if c.checkSSECAllowed(conf) != nil {
-		sealed.Blocked = kind.New(kind.InvalidRequest, "The destination bucket blocks SSE-C")
-	}
 }

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/api/s3/s3err"
+	"holdfast/internal/kind"
 	"holdfast/seal/kms"
 )
 
@@ -78,12 +80,13 @@ func TestCompatibilityPageListsAllErrors(t *testing.T) {
 			t.Errorf("%s is documented as %q, but has status %d", code, page[code], status)
 		}
 	}
-	for _, r := range apiErrors {
-		check(r.code, r.status)
+	for k := range kind.Kind(1000) { // kinds without a row map to InternalError
+		r := s3err.Of(&kind.Error{Kind: k})
+		check(r.Code, r.Status)
 	}
 	for _, code := range []kms.Code{kms.NotFound, kms.Disabled, kms.InvalidState, kms.InvalidUsage, kms.AccessDenied, kms.Unavailable, kms.Internal} {
-		r := toAPIError(&kms.Error{Code: code})
-		check(r.code, r.status)
+		r := s3err.Of(&kms.Error{Code: code})
+		check(r.Code, r.Status)
 	}
 	for code := range page {
 		if !known[code] {

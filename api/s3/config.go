@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/api/accesslog"
+	"holdfast/api/s3/bucketconfig"
 	"holdfast/bucket/acl"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
@@ -26,8 +27,6 @@ const (
 	maxPartListXML   = 3 << 20  // limit for XML bodies that list 10,000 parts with SHA-512 checksums
 	maxHeaders       = 16 << 10 // total size of header names and values; AWS allows 8 KiB
 	deleteWorkers    = 32       // concurrent deletes per DeleteObjects request; lets them share commits
-	maxVersionID     = 1024     // maximum length of a version ID or upload ID in a request
-	defaultRegion    = "us-east-1"
 	defaultIdle      = time.Minute
 	defaultKeepAlive = 5 * time.Second
 	deadlineSlack    = 8 // extend a deadline after 1/8 of the timeout, not on every read
@@ -86,9 +85,9 @@ type Config struct {
 	// in the body. The default is 5 s.
 	keepAlive time.Duration
 	// Targets provides the event notification targets. It may be nil.
-	Targets Targets
+	Targets bucketconfig.Targets
 	// Replicas provides the replication targets. It may be nil.
-	Replicas Replicas
+	Replicas bucketconfig.Replicas
 	// Sources provides the clusters that may replicate to this one. It may be nil.
 	Sources Sources
 	// ImportingBuckets returns the buckets of all unfinished imports, including buckets that do not
@@ -122,7 +121,7 @@ func (c *Config) validate() error {
 	if !c.DefaultOwnership.IsValid() {
 		return fmt.Errorf("s3: object ownership must be one of %s, %s, %s, got %q", acl.Enforced, acl.Preferred, acl.Writer, c.DefaultOwnership)
 	}
-	c.Region = cmp.Or(c.Region, defaultRegion)
+	c.Region = cmp.Or(c.Region, bucketconfig.DefaultRegion)
 	domains, err := ParseDomains(c.Domains)
 	if err != nil {
 		return fmt.Errorf("s3: %w", err)

@@ -7,14 +7,14 @@ import (
 	"strings"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/bucketconfig"
+	"holdfast/api/s3/s3err"
 	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/tagging"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
-	"holdfast/object"
 )
 
 // S3 Control is the account-level S3 API. Terraform uses it to read and write bucket tags.
@@ -22,10 +22,6 @@ const (
 	controlPrefix   = "/v20180820/"
 	controlTags     = controlPrefix + "tags/"
 	headerAccountID = "X-Amz-Account-Id"
-
-	// maxTagAttempts is the maximum number of attempts to update a bucket's tags when concurrent
-	// updates conflict.
-	maxTagAttempts = 8
 )
 
 // controlRoutes maps HTTP methods to the implemented S3 Control operations, which all manage
@@ -49,17 +45,17 @@ func isControlRequest(r *http.Request) bool {
 // uses a different XML envelope.
 func (c *call) serveControl() error {
 	err := c.runControl()
-	r := toAPIError(err)
-	if err == nil || c.w.started || c.w.writeErr != nil || c.ctx.Err() != nil || r.status == statusClientClosed {
+	r := s3err.Of(err)
+	if err == nil || c.w.started || c.w.writeErr != nil || c.ctx.Err() != nil || r.Status == s3err.StatusClientClosed {
 		return err
 	}
 	if kind.Is(err, kind.NoSuchBucket) {
-		r.code, r.message = "NoSuchResource", "The specified resource doesn't exist."
+		r.Code, r.Message = "NoSuchResource", "The specified resource doesn't exist."
 	}
 	c.err = err
 	c.w.dropObjectHeaders()
 	doc := c.errorDocument(r, err)
-	c.sendEncoded(r.status, doc.EncodeControl())
+	c.sendEncoded(r.Status, doc.EncodeControl())
 	return nil
 }
 
@@ -69,10 +65,10 @@ func (c *call) runControl() (err error) {
 		return err
 	}
 	if c.identity.Version == sigv4.VersionTwo { // V2 signs neither the account ID nor the tag keys
-		return badRequest("S3 Control requires Signature Version 4")
+		return s3err.BadRequest("S3 Control requires Signature Version 4")
 	}
 	if c.principal = access.From(c.identity); c.principal.Type == policy.Anonymous {
-		return standardError(kind.AccessDenied)
+		return s3err.Standard(kind.AccessDenied)
 	}
 	arn, tags := strings.CutPrefix(c.r.URL.Path, controlTags)
 	route := controlRoutes[c.r.Method]
@@ -88,8 +84,8 @@ func (c *call) runControl() (err error) {
 	if err != nil {
 		return err
 	}
-	if account := c.header(headerAccountID); account != c.s.accountID(b.Owner) && account != c.principal.Account.ID {
-		return standardError(kind.AccessDenied)
+	if account := c.header(headerAccountID); account != c.s.buckets.AccountID(b.Owner) && account != c.principal.Account.ID {
+		return s3err.Standard(kind.AccessDenied)
 	}
 	if err := c.checkAuditAvailable(); err != nil {
 		return err
@@ -101,10 +97,10 @@ func (c *call) runControl() (err error) {
 func bucketFromARN(arn string) (string, error) {
 	part := strings.SplitN(arn, ":", 6)
 	if len(part) != 6 || part[0] != "arn" || !strings.HasPrefix(part[2], "s3") || part[5] == "" {
-		return "", badRequest("The resource must be the ARN of a bucket, such as %s", bucketARN("name"))
+		return "", s3err.BadRequest("The resource must be the ARN of a bucket, such as %s", bucketARN("name"))
 	}
 	if part[2] != "s3" || part[3] != "" || part[4] != "" || strings.Contains(part[5], "/") {
-		return "", notImplemented("Tagging of resources other than buckets")
+		return "", s3err.NotImplemented("Tagging of resources other than buckets")
 	}
 	return part[5], nil
 }
@@ -136,7 +132,7 @@ func (c *call) listResourceTags() error {
 	if err != nil {
 		return err
 	}
-	set, err := bucketTags(b)
+	set, err := bucketconfig.Tags(b)
 	if err != nil {
 		return err
 	}
@@ -150,104 +146,23 @@ func (c *call) tagResource() error {
 	if err != nil {
 		return err
 	}
-	given, err := parseResourceTags(text)
+	given, err := bucketconfig.ParseResourceTags(text)
 	if err != nil {
 		return err
 	}
-	if err := c.authorizeTagging(given, nil); err != nil {
-		return err
-	}
-	return c.updateBucketTags(func(set tagging.Set) tagging.Set {
-		for _, t := range given {
-			if i := slices.IndexFunc(set, func(old tagging.Tag) bool { return old.Key == t.Key }); i >= 0 {
-				set[i] = t
-			} else {
-				set = append(set, t)
-			}
-		}
-		return set
-	})
+	return c.updateBucketTags(given, nil)
 }
 
-func (c *call) untagResource() error {
-	names := c.r.URL.Query()["tagKeys"]
-	if err := c.authorizeTagging(nil, slices.Clone(names)); err != nil {
+func (c *call) untagResource() error { return c.updateBucketTags(nil, c.r.URL.Query()["tagKeys"]) }
+
+func (c *call) updateBucketTags(add tagging.Set, remove []string) error {
+	if err := c.authorizeTagging(add, slices.Clone(remove)); err != nil {
 		return err
 	}
-	return c.updateBucketTags(func(set tagging.Set) tagging.Set {
-		return slices.DeleteFunc(set, func(t tagging.Tag) bool { return slices.Contains(names, t.Key) })
-	})
-}
-
-// updateBucketTags replaces the bucket's tags with the result of the update callback. It retries on
-// conflict, so concurrent updates are not lost.
-func (c *call) updateBucketTags(update func(tagging.Set) tagging.Set) error {
 	c.authorized = true
-	for attempt := 1; ; attempt++ {
-		b, err := c.s.cfg.Engine.HeadBucket(c.ctx, c.bucket)
-		if err != nil {
-			return err
-		}
-		old, err := bucketTags(&b)
-		if err != nil {
-			return err
-		}
-		set, err := tagging.ParseBucket(xmlio.Marshal(update(old))) // enforces the limit on the number of tags
-		if err != nil {
-			return err
-		}
-		to := object.BucketChange{Documents: map[string][]byte{settingTagging: nil}, IfRevision: b.Revision}
-		if len(set) > 0 {
-			to.Documents[settingTagging] = []byte(xmlio.Marshal(set))
-		}
-		_, err = c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, to)
-		if err == nil {
-			c.sendEmpty(http.StatusNoContent)
-		}
-		if !kind.Is(err, kind.Conflict) || attempt == maxTagAttempts {
-			return err
-		}
+	if err := c.s.buckets.UpdateTags(c.ctx, c.bucket, add, remove); err != nil {
+		return err
 	}
-}
-
-func bucketTags(b *object.BucketInfo) (tagging.Set, error) {
-	doc := b.Documents[settingTagging]
-	if len(doc) == 0 {
-		return nil, nil
-	}
-	return tagging.ParseBucket(string(doc))
-}
-
-// parseResourceTags parses a TagResourceRequest document.
-func parseResourceTags(text string) (tagging.Set, error) {
-	root, err := xmlio.Decode(text, "TagResourceRequest", tagging.MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("Tags/")
-	if err != nil {
-		return nil, err
-	}
-	list, err := f["Tags"][0].Fields("Tag/*")
-	if err != nil {
-		return nil, err
-	}
-	var set tagging.Set
-	for _, e := range list["Tag"] {
-		t, err := tagging.ParseTag(e)
-		if err != nil {
-			return nil, err
-		}
-		_, twice := set.Get(t.Key)
-		switch {
-		case twice:
-			return nil, kind.New(kind.InvalidTag, "There are duplicate tag keys in your request. Remove the duplicate tag keys and try again.")
-		case strings.HasPrefix(strings.ToLower(t.Key), "aws:"):
-			return nil, kind.New(kind.InvalidTag, `User-defined tag keys can't start with "aws:". This prefix is reserved for system tags. Remove "aws:" from your tag keys and try again.`)
-		case t.Validate() != nil:
-			return nil, kind.New(kind.InvalidTag, "This request contains a tag key or value that isn't valid. Valid characters include the following: [a-zA-Z+-=._:/]. Tag keys can contain up to 128 characters. Tag values can contain up to 256 characters.")
-		}
-		set = append(set, t)
-	}
-	return set, nil
+	c.w.sendEmpty(http.StatusNoContent)
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"unicode/utf8"
 
+	"holdfast/api/s3/params"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
@@ -38,7 +39,7 @@ func TestCopySourceIsParsedOnce(t *testing.T) {
 		{"../k", "", "", ""}, {"UPPER/k", "", "", ""}, {"a/k", "", "", ""}, {"arn:aws:s3:us-west-2:1:accesspoint/a/object/k", "", "", ""},
 		{"docs/" + strings.Repeat("k", 1025), "", "", ""},
 	} {
-		src, err := parseCopySource(row.header)
+		src, err := params.ParseCopySource(row.header)
 		if row.bucket == "" {
 			if err == nil {
 				t.Errorf("%q is %q %q", row.header, src.Bucket, src.Key)
@@ -56,15 +57,15 @@ func FuzzCopySource(f *testing.F) {
 		f.Add(s)
 	}
 	f.Fuzz(func(t *testing.T, s string) {
-		src, err := parseCopySource(s)
+		src, err := params.ParseCopySource(s)
 		if err != nil {
 			return
 		}
-		if !validBucketName(src.Bucket) || src.Key == "" || len(src.Key) > object.MaxKeyLen || !utf8.ValidString(src.Key) {
+		if !params.ValidBucketName(src.Bucket) || src.Key == "" || len(src.Key) > object.MaxKeyLen || !utf8.ValidString(src.Key) {
 			t.Fatalf("%q is %+v", s, src)
 		}
 		// Encoding the result as an SDK would must round-trip.
-		again, err := parseCopySource("/" + src.Bucket + "/" + escapePath(src.Key))
+		again, err := params.ParseCopySource("/" + src.Bucket + "/" + escapePath(src.Key))
 		if err != nil || again.Bucket != src.Bucket || again.Key != src.Key {
 			t.Fatalf("%q is %+v and then %+v, %v", s, src, again, err)
 		}

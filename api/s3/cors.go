@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/api/s3/params"
 	"holdfast/bucket/cors"
 	"holdfast/internal/kind"
 )
@@ -29,8 +30,8 @@ func (c *call) handlePreflight() error {
 	if err != nil {
 		return err
 	}
-	c.setCORSHeaders(allowed)
-	c.sendEmpty(http.StatusOK)
+	c.w.setCORSHeaders(allowed)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
 }
 
@@ -49,7 +50,7 @@ func (c *call) applyCORS() {
 	method := c.header(headerRequestMethod)
 	method = cmp.Or(method, c.r.Method)
 	if allowed := rules.ResponseHeaders(origin, method); allowed != nil {
-		c.setCORSHeaders(allowed)
+		c.w.setCORSHeaders(allowed)
 		return
 	}
 	c.w.Header()[headerVary] = varyOrigin // caches must not serve this response to another origin
@@ -58,21 +59,15 @@ func (c *call) applyCORS() {
 // varyOrigin is shared between responses and must not be modified.
 var varyOrigin = []string{"Origin, Access-Control-Request-Headers, Access-Control-Request-Method"}
 
-func (c *call) setCORSHeaders(list []cors.Header) {
-	for _, h := range list {
-		c.w.Header()[h.Name] = []string{h.Value}
-	}
-}
-
 // corsRules returns the bucket's CORS rules, or nil if it has none.
 func (c *call) corsRules() (*cors.Config, error) {
-	if c.level == levelService || !validBucketName(c.bucket) {
+	if c.level == levelService || !params.ValidBucketName(c.bucket) {
 		return nil, nil
 	}
 	b, err := c.bucketInfo()
 	if err != nil {
 		return nil, err
 	}
-	r := c.s.rulesFor(b)
-	return r.cors, r.corsError
+	r := c.s.buckets.Rules(b)
+	return r.CORS, r.CORSError
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/api/s3/bucketconfig"
 	"holdfast/object"
 )
 
@@ -22,7 +23,7 @@ func TestCORSRulesAreParsedOnce(t *testing.T) {
 			doc += rule(fmt.Sprintf("https://%d.example.org", i))
 		}
 		b.engine.buckets[name] = object.BucketInfo{Name: name, Owner: rootAccount.Canonical, Created: testTime,
-			Documents: map[string][]byte{settingCORS: []byte(doc + "</CORSConfiguration>")}}
+			Documents: map[string][]byte{bucketconfig.SettingCORS: []byte(doc + "</CORSConfiguration>")}}
 	}
 	allowed := func(name string) string {
 		r, w := httptest.NewRequest("GET", "https://127.0.0.1:9000/"+name+"/key", strings.NewReader("")), httptest.NewRecorder()

@@ -3,6 +3,7 @@ package s3
 import (
 	"net/http"
 
+	"holdfast/api/s3/params"
 	"holdfast/bucket/notification"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -10,14 +11,14 @@ import (
 
 // deleteObject implements DeleteObject. Deleting a missing key succeeds.
 func (c *call) deleteObject() error {
-	if err := c.rejectMFAHeader(); err != nil {
+	if err := params.RejectMFA(c.r.Header); err != nil {
 		return err
 	}
-	version, err := c.versionID()
+	version, err := c.query.VersionID()
 	if err != nil {
 		return err
 	}
-	cond, err := c.parseDeleteCondition()
+	cond, err := params.DeleteCondition(c.r.Header)
 	if err != nil {
 		return err
 	}
@@ -33,21 +34,12 @@ func (c *call) deleteObject() error {
 		return err
 	}
 	if res.Removed {
-		c.resultSize = new(res.Size)
+		c.w.resultSize = new(res.Size)
 	}
-	c.setVersionHeader(res.VersionID)
+	c.w.setVersionHeader(res.VersionID)
 	if res.DeleteMarker {
 		c.w.Header()["x-amz-delete-marker"] = []string{"true"}
 	}
-	c.sendEmpty(http.StatusNoContent)
-	return nil
-}
-
-// rejectMFAHeader rejects requests with x-amz-mfa. MFA delete is not implemented, and ignoring the
-// header would silently drop a safeguard.
-func (c *call) rejectMFAHeader() error {
-	if _, ok := c.r.Header["X-Amz-Mfa"]; ok {
-		return notImplemented("MFA delete (x-amz-mfa)")
-	}
+	c.w.sendEmpty(http.StatusNoContent)
 	return nil
 }

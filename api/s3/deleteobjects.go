@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/api/s3/s3xml"
 	"holdfast/bucket/notification"
 	"holdfast/identity/policy"
@@ -25,14 +27,14 @@ type deleteEntry struct {
 // deleteObjects implements DeleteObjects for up to 1,000 objects. Entries succeed or fail
 // independently, and the 200 response lists an error for each failed entry.
 func (c *call) deleteObjects() error {
-	if err := c.rejectMFAHeader(); err != nil {
+	if err := params.RejectMFA(c.r.Header); err != nil {
 		return err
 	}
 	doc, err := c.readXML("Delete", maxLongXML, checksumRequired)
 	if err != nil {
 		return err
 	}
-	list, quiet, err := c.parseDelete(doc)
+	list, quiet, err := parseDelete(c.bucket, doc)
 	if err != nil {
 		return err
 	}
@@ -99,7 +101,7 @@ func (c *call) deleteOne(d *deleteEntry) {
 	case kind.Is(d.err, kind.NoSuchKey), kind.Is(d.err, kind.NoSuchVersion):
 		d.err = nil
 	case kind.Is(d.err, kind.InvalidArgument): // malformed version ID
-		d.err = standardError(kind.NoSuchVersion)
+		d.err = s3err.Standard(kind.NoSuchVersion)
 	}
 }
 
@@ -107,27 +109,27 @@ func (c *call) deleteOne(d *deleteEntry) {
 func (c *call) deleteOutcome(d *deleteEntry) s3xml.DeleteOutcome {
 	out := s3xml.DeleteOutcome{Key: d.Key, VersionID: d.VersionID, Result: d.result}
 	if d.err != nil {
-		r := toAPIError(d.err)
-		if r.status >= http.StatusInternalServerError {
+		r := s3err.Of(d.err)
+		if r.Status >= http.StatusInternalServerError {
 			c.s.logFailure(c, d.err)
 		}
-		out.Code, out.Message = r.code, r.message
+		out.Code, out.Message = r.Code, r.Message
 	}
 	return out
 }
 
 // parseDelete parses a DeleteObjects body. A key that is too long fails only its own entry.
-func (c *call) parseDelete(doc xmlio.Doc) (list []deleteEntry, quiet bool, err error) {
+func parseDelete(bucket string, doc xmlio.Doc) (list []deleteEntry, quiet bool, err error) {
 	entries, quiet, err := s3xml.ParseDelete(doc)
 	if err != nil {
 		return nil, false, err
 	}
 	list = make([]deleteEntry, len(entries))
 	for i, e := range entries {
-		list[i].DeleteRequest = object.DeleteRequest{Bucket: c.bucket, Key: e.Key, VersionID: e.VersionID, Condition: e.Condition}
+		list[i].DeleteRequest = object.DeleteRequest{Bucket: bucket, Key: e.Key, VersionID: e.VersionID, Condition: e.Condition}
 		list[i].etag = e.ETag
 		if len(e.Key) > object.MaxKeyLen {
-			list[i].err = standardError(kind.KeyTooLong)
+			list[i].err = s3err.Standard(kind.KeyTooLong)
 		}
 	}
 	return list, quiet, nil

@@ -8,12 +8,16 @@
 //     operation. A route without a handler returns a 501 error that includes the operation name.
 //   - target: the bucket and key of a request, parsed once from the host and path.
 //   - call: the state of one request: target, query, identity, encryption keys and response.
-//   - apiError: the S3 code, status and message for an error kind. The only mapping is in error.go.
 //
 // For each request, server.go assigns a request ID, parses the target, finds the route,
 // authenticates, authorizes and runs the handler. No operation reaches the engine before it is
 // authorized. Package authz makes the decision, with the inputs that resolver.go provides. Package
-// s3xml encodes the responses.
+// s3xml encodes the responses, and package s3err maps error kinds to S3 errors.
+//
+// The handlers for objects and multipart uploads are methods of call. The other subjects have their
+// own packages, which never see the call: params parses headers and queries, bucketconfig manages
+// buckets and their settings, listing lists, keyregistry manages registered SSE-C keys, and form
+// parses and verifies browser uploads.
 //
 // Browser POST uploads (post.go) are an exception. Their signature is in the body, so the handler
 // does its own authentication and authorization. The form fields replace the request headers.

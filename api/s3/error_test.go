@@ -1,12 +1,7 @@
 package s3
 
 import (
-	"context"
-	"errors"
 	"fmt"
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"strings"
 	"testing"
 
@@ -14,74 +9,6 @@ import (
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
-
-// parseAllKinds reads the error kinds from their source file, so that new kinds are covered
-// automatically.
-func parseAllKinds(t *testing.T) map[string]kind.Kind {
-	t.Helper()
-	f, err := parser.ParseFile(token.NewFileSet(), "../../internal/kind/kind.go", nil, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	all := map[string]kind.Kind{}
-	ast.Inspect(f, func(n ast.Node) bool {
-		spec, ok := n.(*ast.ValueSpec)
-		if !ok || len(spec.Values) != 1 {
-			return true
-		}
-		if lit, ok := spec.Values[0].(*ast.BasicLit); ok && lit.Kind == token.INT {
-			var v kind.Kind
-			_, _ = fmt.Sscan(lit.Value, &v)
-			all[spec.Names[0].Name] = v
-		}
-		return true
-	})
-	return all
-}
-
-func TestEveryKindHasAPIError(t *testing.T) {
-	all := parseAllKinds(t)
-	if len(all) < 70 {
-		t.Fatalf("only %d kinds found", len(all))
-	}
-	for name, k := range all {
-		r, ok := apiErrors[k]
-		if !ok {
-			t.Errorf("kind.%s (%d) has no row", name, k)
-			continue
-		}
-		if r.code == "" || r.status < 300 || r.status > 599 || r.message == "" && k != kind.NotModified {
-			t.Errorf("kind.%s has an incomplete row: %+v", name, r)
-		}
-	}
-}
-
-// Internal error messages reach the client only for kinds that have useErrorMessage set.
-func TestErrorsHideInternalMessages(t *testing.T) {
-	const inside = "drive 7 at /mnt/seven said EIO"
-	for name, k := range parseAllKinds(t) {
-		got := toAPIError(fmt.Errorf("put: %w", kind.New(k, inside)))
-		if (got.message == inside) != apiErrors[k].useErrorMessage {
-			t.Errorf("kind.%s says %q", name, got.message)
-		}
-		if apiErrors[k].status >= 500 && apiErrors[k].useErrorMessage && k != kind.NotImplemented && k != kind.SignatureNotImplemented {
-			t.Errorf("kind.%s exposes an internal message with status %d", name, apiErrors[k].status)
-		}
-	}
-	for _, row := range []struct {
-		err  error
-		code string
-	}{
-		{errors.New(inside), "InternalError"},
-		{kind.New(kind.Kind(999), inside), "InternalError"},
-		{fmt.Errorf("x: %w", context.Canceled), "ClientClosedRequest"},
-		{fmt.Errorf("x: %w", context.DeadlineExceeded), "ServiceUnavailable"},
-	} {
-		if got := toAPIError(row.err); got.code != row.code || got.message == inside {
-			t.Errorf("%v is %+v", row.err, got)
-		}
-	}
-}
 
 func TestErrorResponseFormat(t *testing.T) {
 	b := newTestServer(t).createDocsBucket()

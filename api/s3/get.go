@@ -4,8 +4,9 @@ import (
 	"fmt"
 	"net/http"
 	"strconv"
-	"strings"
 
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/api/s3/s3xml"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
@@ -13,14 +14,8 @@ import (
 	"holdfast/object/ciphertext"
 )
 
-// getObject implements GetObject.
-func (c *call) getObject() error { return c.serveObject(c.s.cfg.Engine.Get) }
-
-// headObject implements HeadObject.
-func (c *call) headObject() error { return c.serveObject(c.s.cfg.Engine.Head) }
-
-// serveObject opens an object with the engine's Get or Head method and writes the response.
-func (c *call) serveObject(open openFunc) error {
+// serveObject implements GetObject and HeadObject.
+func (c *call) serveObject() error {
 	req, err := c.parseGetRequest()
 	if err != nil {
 		return err
@@ -28,11 +23,11 @@ func (c *call) serveObject(open openFunc) error {
 	if c.header(ciphertext.Header) != "" {
 		return c.serveCiphertext(req.VersionID)
 	}
-	over, err := c.parseResponseOverrides()
+	over, err := c.query.ResponseOverrides(c.identity.Anonymous)
 	if err != nil {
 		return err
 	}
-	rd, err := c.openRange(open, req)
+	rd, err := c.openRange(req)
 	if err != nil {
 		return err
 	}
@@ -40,7 +35,7 @@ func (c *call) serveObject(open openFunc) error {
 	if err := c.reauthorizeObject(&rd.Info); err != nil {
 		return err
 	}
-	if c.r.Method != head || c.wantsChecksum() { // a HEAD without a checksum reveals nothing about the plaintext
+	if c.r.Method != head || params.WantsChecksum(c.r.Header) { // a HEAD without a checksum reveals nothing about the plaintext
 		if err := c.authorizeMasterKey(policy.KMSDecrypt, rd.SSE); err != nil {
 			return err
 		}
@@ -52,12 +47,12 @@ func (c *call) serveObject(open openFunc) error {
 		status = http.StatusPartialContent
 	}
 	c.w.status = status
-	c.publishAccessEvent(&rd.Info, c.accessEventName())
+	c.publishAccessEvent(&rd.Info, accessEventName(c.r.Method))
 	if c.r.Method == head {
 		c.w.WriteHeader(status)
 		return nil
 	}
-	n, err := rd.WriteTo(c.ctx, c.w)
+	n, err := rd.WriteTo(c.ctx, &c.w)
 	switch {
 	case err != nil:
 		return err
@@ -73,90 +68,43 @@ func (c *call) serveObject(open openFunc) error {
 func (c *call) parseGetRequest() (object.GetRequest, error) {
 	req := object.GetRequest{Bucket: c.bucket, Key: c.key}
 	var err error
-	if req.VersionID, err = c.versionID(); err != nil {
+	if req.VersionID, err = c.query.VersionID(); err != nil {
 		return req, err
 	}
-	if err := c.parseReadEncryption(); err != nil {
+	if err := c.keys.ParseRead(c.r.Header); err != nil {
 		return req, err
 	}
-	req.Customer, req.Checksums = c.customer, c.wantsChecksum()
-	req.Condition = c.parseReadCondition("")
+	req.Customer, req.Checksums = c.keys.Customer, params.WantsChecksum(c.r.Header)
+	req.Condition = params.ReadCondition(c.r.Header, "", c.s.cfg.Now())
 	if v := c.r.Header["Range"]; len(v) == 1 {
-		req.Range = parseRange(v[0])
+		req.Range = params.ParseRange(v[0])
 	}
-	if c.query.has("partNumber") {
-		if req.PartNumber, err = s3xml.ParsePartNumber(c.query.get("partNumber")); err != nil {
+	if c.query.Has("partNumber") {
+		if req.PartNumber, err = s3xml.ParsePartNumber(c.query.Get("partNumber")); err != nil {
 			return req, err
 		}
 		if req.Range != nil {
-			return req, badRequest("Cannot specify both Range header and partNumber query parameter")
+			return req, s3err.BadRequest("Cannot specify both Range header and partNumber query parameter")
 		}
 	}
 	return req, nil
 }
 
-// versionID returns the versionId query parameter. As on AWS, it must not be empty if present.
-func (c *call) versionID() (string, error) {
-	v := c.query.get("versionId")
-	if v == "" && c.query.has("versionId") {
-		return "", invalidArgumentValue("versionId", "", "Version id cannot be the empty string")
-	}
-	if len(v) > maxVersionID {
-		return "", invalidArgumentValue("versionId", v, "Invalid version id specified")
-	}
-	return v, nil
-}
-
-// headerOverride is a response header whose value replaces the default.
-type headerOverride struct{ header, value string }
-
-var overridable = []struct{ argument, header string }{
-	{"response-content-type", "Content-Type"},
-	{"response-content-language", "Content-Language"},
-	{"response-expires", "Expires"},
-	{"response-cache-control", "Cache-Control"},
-	{"response-content-disposition", "Content-Disposition"},
-	{"response-content-encoding", "Content-Encoding"},
-}
-
-// parseResponseOverrides parses the response-* query parameters. They require a signed request,
-// because otherwise any link could change how browsers interpret a public object.
-func (c *call) parseResponseOverrides() ([]headerOverride, error) {
-	if len(c.query) == 0 {
-		return nil, nil
-	}
-	var list []headerOverride
-	for _, o := range overridable {
-		if !c.query.has(o.argument) {
-			continue
-		}
-		if c.identity.Anonymous {
-			return nil, badRequest("Request specific response headers cannot be used for anonymous GET requests.")
-		}
-		v := c.query.get(o.argument)
-		if !validHeaderValue(v) {
-			return nil, badArgument("%s contains characters that are not valid in a header.", o.argument)
-		}
-		list = append(list, headerOverride{o.header, v})
-	}
-	return list, nil
-}
-
 // setObjectHeaders sets the response headers for an opened object.
-func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []headerOverride) {
+func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []params.Override) {
 	h.set("Content-Length", itoa(rd.Length))
 	h.set("Accept-Ranges", "bytes")
 	if rd.Ranged && rd.Length > 0 {
 		h.set("Content-Range", formatContentRange(rd.First, rd.Length, rd.Size))
 	}
-	if c.wantsChecksum() && (rd.Length == rd.Size || c.query.has("partNumber")) {
+	if params.WantsChecksum(c.r.Header) && (rd.Length == rd.Size || c.query.Has("partNumber")) {
 		setChecksumHeaders(h, rd.Checksum) // clients verify the checksum, so it must cover exactly the bytes sent
 	}
-	if rd.Parts > 0 && c.query.has("partNumber") {
+	if rd.Parts > 0 && c.query.Has("partNumber") {
 		h.set("x-amz-mp-parts-count", strconv.Itoa(rd.Parts))
 	}
-	c.setValidatorHeaders(h, &rd.Info)
-	if !c.query.has("versionId") {
+	setValidatorHeaders(h, &rd.Info)
+	if !c.query.Has("versionId") {
 		c.setExpirationHeader(h, &object.PutResult{Size: rd.Size, Tags: rd.Tags, Modified: rd.Modified})
 	}
 	if _, typed := rd.Headers["Content-Type"]; !typed {
@@ -166,7 +114,7 @@ func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []heade
 		h.set(name, v)
 	}
 	for _, o := range overrides {
-		h.set(o.header, o.value)
+		h.set(o.Header, o.Value)
 	}
 	for name, v := range rd.Metadata {
 		h.set("x-amz-meta-"+name, v)
@@ -193,52 +141,38 @@ func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []heade
 	c.setSandboxHeader()
 }
 
-// wantsChecksum reports whether a GET or HEAD requests the checksum of the plaintext.
-func (c *call) wantsChecksum() bool {
-	return strings.EqualFold(c.header(headerChecksumMode), "ENABLED")
-}
-
-// setValidatorHeaders sets the headers that identify a version, such as ETag and Last-Modified.
-// They are also sent with a 304 response.
-func (c *call) setValidatorHeaders(h *headers, info *object.Info) {
-	h.set("ETag", quoteETag(info.ETag))
-	h.set("Last-Modified", info.Modified.UTC().Format(http.TimeFormat))
-	if info.VersionID != "" {
-		h.set("x-amz-version-id", info.VersionID)
-	}
-	if info.DeleteMarker {
-		h.set("x-amz-delete-marker", "true")
-	}
-}
-
 // openRange opens the object and evaluates If-Range, which the engine does not support. The engine
 // returns the object's metadata even with some errors, such as InvalidRange and NotModified.
 // openRange uses that metadata to evaluate If-Range and to set the response headers.
-func (c *call) openRange(open openFunc, req object.GetRequest) (*object.Reader, error) {
-	rd, err := open(c.ctx, req)
+func (c *call) openRange(req object.GetRequest) (*object.Reader, error) {
+	open := Engine.Get
+	if c.r.Method == head {
+		open = Engine.Head
+	}
+	rd, err := open(c.s.cfg.Engine, c.ctx, req)
 	ifRange := c.r.Header["If-Range"]
 	switch {
-	case err == nil && (req.Range == nil || len(ifRange) == 0 || ifRangeMatches(firstValue(ifRange), &rd.Info)):
+	case err == nil && (req.Range == nil || len(ifRange) == 0 || ifRangeMatches(params.First(ifRange), &rd.Info)):
 		return rd, nil
 	case err == nil:
 		rd.Close()
 		req.Range = nil
-		return open(c.ctx, req)
+		return open(c.s.cfg.Engine, c.ctx, req)
 	case rd == nil:
 	case kind.Is(err, kind.NotModified):
 		h := newHeaders(c.w.Header())
-		c.setValidatorHeaders(&h, &rd.Info)
+		setValidatorHeaders(&h, &rd.Info)
 		for _, name := range []string{"Cache-Control", "Expires"} {
 			if v := rd.Headers[name]; v != "" {
 				h.set(name, v)
 			}
 		}
 	case kind.Is(err, kind.InvalidRange):
-		if isSuffixOfEmptyObject(req.Range, rd.Size) || len(ifRange) > 0 && !ifRangeMatches(firstValue(ifRange), &rd.Info) {
+		if isSuffixOfEmptyObject(req.Range, rd.Size) || len(ifRange) > 0 && !ifRangeMatches(params.First(ifRange), &rd.Info) {
 			req.Range = nil
-			return open(c.ctx, req)
+			return open(c.s.cfg.Engine, c.ctx, req)
 		}
-		c.errorHeaders = append(c.errorHeaders, headerOverride{"Content-Range", "bytes */" + itoa(rd.Size)})
+		c.w.addErrorHeader("Content-Range", "bytes */"+itoa(rd.Size))
 		err = kind.WithDetails(err, "ActualObjectSize", itoa(rd.Size))
 	case kind.Is(err, kind.InvalidPartNumber):
 		err = kind.WithDetails(err, "ActualPartCount", strconv.Itoa(max(rd.Parts, 1)))
@@ -255,4 +189,34 @@ func ifRangeMatches(value string, info *object.Info) bool {
 		return info.Modified.Unix() == t.Unix()
 	}
 	return s3xml.UnquoteETag(value) == info.ETag
+}
+
+// isSuffixOfEmptyObject reports whether r requests the last bytes of an empty object. Clients that
+// read files from the end send such ranges, and AWS responds with the empty object. Any other range
+// on an empty object fails with InvalidRange.
+func isSuffixOfEmptyObject(r *object.Range, size int64) bool {
+	return size == 0 && r.IsSuffix && r.Suffix > 0
+}
+
+// formatContentRange returns the value of a Content-Range header.
+func formatContentRange(first, length, size int64) string {
+	b := append(make([]byte, 0, 64), "bytes "...)
+	b = strconv.AppendInt(b, first, 10)
+	b = append(b, '-')
+	b = strconv.AppendInt(b, first+length-1, 10)
+	b = append(b, '/')
+	return string(strconv.AppendInt(b, size, 10))
+}
+
+// sandboxCSP gives a page a unique origin, so that its scripts can run but cannot access the web
+// console.
+var sandboxCSP = []string{"sandbox allow-downloads allow-forms allow-modals allow-popups allow-popups-to-escape-sandbox allow-scripts"}
+
+// setSandboxHeader isolates the object in a path-style response from the web console, which is
+// served from the same origin. The header is set for every content type, because browsers keep
+// adding types that can run scripts.
+func (c *call) setSandboxHeader() {
+	if c.s.cfg.Console && !IsVirtualHosted(c.r.Host, c.s.cfg.Domains) {
+		c.w.Header()["Content-Security-Policy"] = sandboxCSP
+	}
 }

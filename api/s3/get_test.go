@@ -3,13 +3,13 @@ package s3
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"strings"
 	"testing"
 	"time"
 
+	"holdfast/api/s3/params"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -224,9 +224,8 @@ func TestAttack_A17_ResponseOverridesAreValidated(t *testing.T) {
 			t.Error("a header was injected")
 		}
 	}
-	c := &call{query: query{{"response-content-type", "text/html"}}}
-	c.identity.Anonymous = true
-	if _, err := c.parseResponseOverrides(); !kind.Is(err, kind.InvalidRequest) {
+	q := params.Query{{Name: "response-content-type", Value: "text/html"}}
+	if _, err := q.ResponseOverrides(true); !kind.Is(err, kind.InvalidRequest) {
 		t.Errorf("an anonymous override: %v", err)
 	}
 }
@@ -328,33 +327,6 @@ func TestAttributes(t *testing.T) {
 	}
 	b.wantError(400, "InvalidRequest", b.do("GET", "/docs/ten?attributes", ""))
 	b.wantError(400, "InvalidArgument", b.do("GET", "/docs/ten?attributes", "", "x-amz-object-attributes", "Colour"))
-}
-
-func FuzzRange(f *testing.F) {
-	for _, s := range []string{"bytes=0-0", "bytes=-5", "bytes=5-", "bytes=9-1", "bytes=--1", "bytes=1-2,3-4", "bytes=99999999999999999999-"} {
-		f.Add(s)
-	}
-	f.Fuzz(func(t *testing.T, s string) {
-		r := parseRange(s)
-		if r == nil {
-			return
-		}
-		if r.IsSuffix {
-			if r.Suffix < 0 || r.First != 0 || r.Last != 0 {
-				t.Errorf("%q: %+v", s, r)
-			}
-			return
-		}
-		if r.First < 0 || r.Last >= 0 && r.Last < r.First {
-			t.Errorf("%q: %+v", s, r)
-		}
-		if r.Last >= 0 && r.Last < maxPosition { // formatting and parsing must round-trip
-			again := parseRange(fmt.Sprintf("bytes=%d-%d", r.First, r.Last))
-			if again == nil || *again != *r {
-				t.Errorf("%q: %+v and then %+v", s, r, again)
-			}
-		}
-	})
 }
 
 func TestDeleteMarkerAllowHeader(t *testing.T) {

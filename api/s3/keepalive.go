@@ -2,8 +2,11 @@ package s3
 
 import (
 	"net/http"
+	"sync"
 	"time"
 
+	"holdfast/api/s3/s3err"
+	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
@@ -24,7 +27,7 @@ func (c *call) respondWithKeepAlive(op func(object.PreviewFunc) error, buildResp
 	var x *xmlio.Writer
 	if err != nil {
 		c.err = c.hideNotFound(err)
-		x = c.encodeError(toAPIError(c.err), c.err)
+		x = c.encodeError(s3err.Of(c.err), c.err)
 	} else {
 		x = buildResponse()
 	}
@@ -33,7 +36,7 @@ func (c *call) respondWithKeepAlive(op func(object.PreviewFunc) error, buildResp
 		_, _ = c.w.Write(x.B[len(xmlio.Header):])
 		return nil
 	}
-	c.sendXML(http.StatusOK, x)
+	c.send(http.StatusOK, contentXML, x.B)
 	return nil
 }
 
@@ -65,7 +68,7 @@ func (c *call) runWithKeepAlive(op func(object.PreviewFunc) error) (err error) {
 				continue
 			}
 			h := newHeaders(c.w.Header())
-			c.setVersionHeader(p.VersionID)
+			c.w.setVersionHeader(p.VersionID)
 			setSourceVersionHeader(&h, p.SourceVersionID)
 			c.setEncryptionHeaders(&h, p.SSE)
 			c.w.Header()["Content-Type"] = contentXML
@@ -76,4 +79,34 @@ func (c *call) runWithKeepAlive(op func(object.PreviewFunc) error) (err error) {
 			_ = c.w.control.Flush()
 		}
 	}
+}
+
+// earlyHeaders holds the expected result (the preview) of a slow write, so that the response
+// headers can be sent before the write finishes. The engine updates the preview, and the keep-alive
+// goroutine reads it. Once the headers have been sent, the write fails if the preview changes.
+type earlyHeaders struct {
+	mu          sync.Mutex
+	preview     object.Preview
+	known, sent bool
+}
+
+// update is an object.PreviewFunc that stores p. It returns a retryable error if a different
+// preview has already been sent to the client.
+func (e *earlyHeaders) update(p object.Preview) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.sent && !p.Equal(e.preview) {
+		return kind.New(kind.Unavailable, "the copy source or the bucket's versioning changed during the copy; retry the request")
+	}
+	e.preview, e.known = p, true
+	return nil
+}
+
+// freeze returns the preview to send, and makes update reject later changes. It returns false if no
+// preview is available yet.
+func (e *earlyHeaders) freeze() (object.Preview, bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.sent = e.known
+	return e.preview, e.known
 }

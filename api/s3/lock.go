@@ -5,39 +5,15 @@ import (
 	"strconv"
 	"time"
 
-	"holdfast/api/s3/authz"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/lock"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 )
 
-// Object lock request headers.
-const (
-	headerLockEnabled = authz.HeaderLockEnabled
-	headerLockMode    = authz.HeaderLockMode
-	headerLockUntil   = authz.HeaderLockUntil
-	headerLockHold    = authz.HeaderLockHold
-	headerLockBypass  = "X-Amz-Bypass-Governance-Retention"
-)
-
-func defaultLockConfig(b *object.BucketInfo) (xmlio.Writable, error) {
-	if !b.ObjectLock {
-		return nil, standardError(kind.NoBucketLock)
-	}
-	return &lock.Config{}, nil
-}
-
-// onPutLockConfig enables object lock. An existing bucket must have versioning enabled. AWS has
-// allowed enabling object lock on such buckets since 2023.
-func onPutLockConfig(_ *call, b *object.BucketInfo, _ xmlio.Writable, change *object.BucketChange) error {
-	change.ObjectLock = true
-	if b.ObjectLock {
-		return nil
-	}
-	return lock.CheckCanEnable(versioningState(b))
-}
+const headerLockBypass = "X-Amz-Bypass-Governance-Retention"
 
 // requireObjectLock returns an error unless the bucket has object lock enabled.
 func (c *call) requireObjectLock() error {
@@ -49,8 +25,8 @@ func (c *call) requireObjectLock() error {
 }
 
 // getObjectRetention implements GetObjectRetention.
-func (c *call) getObjectRetention() error {
-	if err := c.requireObjectLock(); err != nil {
+func (c *call) getObjectRetention(b *object.BucketInfo) error {
+	if err := lock.CheckBucket(b.ObjectLock); err != nil {
 		return err
 	}
 	i, err := c.statObject()
@@ -58,10 +34,10 @@ func (c *call) getObjectRetention() error {
 		return err
 	}
 	if toLockRetention(i.Retention).Mode == lock.NoMode {
-		return standardError(kind.NoObjectLock)
+		return s3err.Standard(kind.NoObjectLock)
 	}
-	c.setVersionHeader(i.VersionID)
-	c.sendDocument([]byte(xmlio.Marshal(toLockRetention(i.Retention))))
+	c.w.setVersionHeader(i.VersionID)
+	c.sendDocument(toLockRetention(i.Retention))
 	return nil
 }
 
@@ -82,13 +58,13 @@ func (c *call) putObjectRetention() error {
 	if err := c.updateObject(object.UpdateRequest{Retention: toStoredRetention(r), BypassGovernance: c.canBypassGovernance(c.key), EventsFunc: c.eventsFunc(c.key, eventLock, "")}); err != nil {
 		return err
 	}
-	c.sendEmpty(http.StatusOK)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
 }
 
 // getObjectLegalHold implements GetObjectLegalHold.
-func (c *call) getObjectLegalHold() error {
-	if err := c.requireObjectLock(); err != nil {
+func (c *call) getObjectLegalHold(b *object.BucketInfo) error {
+	if err := lock.CheckBucket(b.ObjectLock); err != nil {
 		return err
 	}
 	i, err := c.statObject()
@@ -96,10 +72,10 @@ func (c *call) getObjectLegalHold() error {
 		return err
 	}
 	if !i.LegalHold && !i.HoldReleased {
-		return standardError(kind.NoObjectLock)
+		return s3err.Standard(kind.NoObjectLock)
 	}
-	c.setVersionHeader(i.VersionID)
-	c.sendDocument([]byte(xmlio.Marshal(lock.Hold(i.LegalHold))))
+	c.w.setVersionHeader(i.VersionID)
+	c.sendDocument(lock.Hold(i.LegalHold))
 	return nil
 }
 
@@ -120,7 +96,7 @@ func (c *call) putObjectLegalHold() error {
 	if err := c.updateObject(object.UpdateRequest{LegalHold: &on, EventsFunc: c.eventsFunc(c.key, eventLock, "")}); err != nil {
 		return err
 	}
-	c.sendEmpty(http.StatusOK)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
 }
 
@@ -129,7 +105,7 @@ func (c *call) putObjectLegalHold() error {
 // parseProtection returns an error rather than let the object be stored unprotected.
 func (c *call) parseProtection() (object.Protection, error) {
 	var p object.Protection
-	h := c.lockHeaders()
+	h := params.Lock(c.r.Header)
 	b, err := c.bucketInfo()
 	if err != nil {
 		return p, err
@@ -145,7 +121,7 @@ func (c *call) parseProtection() (object.Protection, error) {
 		return p, err
 	}
 	if r.Mode == lock.NoMode && b.ObjectLock {
-		if r, err = defaultRetention(b, c); err != nil {
+		if r, err = c.s.buckets.DefaultRetention(b); err != nil {
 			return p, err
 		}
 	}
@@ -157,24 +133,11 @@ func (c *call) parseProtection() (object.Protection, error) {
 	return p, nil
 }
 
-func defaultRetention(b *object.BucketInfo, c *call) (lock.Retention, error) {
-	doc := b.Documents[settingLock]
-	if len(doc) == 0 {
-		return lock.Retention{}, nil
-	}
-	config, err := lock.Parse(string(doc))
-	if err != nil {
-		return lock.Retention{}, kind.Wrap(kind.Corrupt, err, "cannot parse the object lock configuration of bucket %q", b.Name)
-	}
-	// The bucket's creation time protects against a system clock that is set in the past.
-	return config.Default.Retention(c.s.cfg.Now(), b.Created), nil
-}
-
 // requireChecksumForLock rejects an upload that is protected by object lock but has neither
 // Content-MD5 nor a checksum. AWS does the same.
 func requireChecksumForLock(attrs *object.Attributes, body *uploadBody) error {
 	if (toLockRetention(attrs.Retention).Mode != lock.NoMode || attrs.LegalHold) && body.md5 == nil && body.checksum == nil {
-		return badRequest("Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
+		return s3err.BadRequest("Content-MD5 OR x-amz-checksum- HTTP header is required for Put Object requests with Object Lock parameters")
 	}
 	return nil
 }
@@ -218,7 +181,7 @@ func toStoredRetention(r lock.Retention) *object.Retention {
 // lockConditionKey returns the value of an s3:object-lock-* condition key from the request's
 // headers or body.
 func (c *call) lockConditionKey(key string) []string {
-	now, h := c.s.cfg.Now(), c.lockHeaders()
+	now, h := c.s.cfg.Now(), params.Lock(c.r.Header)
 	switch c.route.op {
 	case "PutObjectRetention":
 		text, err := c.readBodyOnce(lock.MaxBytes, checksumRequired)
@@ -255,8 +218,4 @@ func (c *call) lockConditionKey(key string) []string {
 	}
 	days := (r.Until.Sub(now) + 24*time.Hour - 1) / (24 * time.Hour)
 	return []string{strconv.FormatInt(int64(days), 10)}
-}
-
-func (c *call) lockHeaders() lock.Headers {
-	return lock.Headers{Mode: c.header(headerLockMode), Until: c.header(headerLockUntil), Hold: c.header(headerLockHold)}
 }

@@ -6,7 +6,10 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/api/auditing"
+	"holdfast/api/s3/s3err"
 	"holdfast/internal/kind"
+	"holdfast/internal/trace"
 )
 
 // logFailure logs a server-side error that affected only part of a request.
@@ -52,7 +55,7 @@ func effectiveStatus(c *call) int {
 	if c.err == nil {
 		return c.w.status
 	}
-	return toAPIError(c.err).status
+	return s3err.Of(c.err).Status
 }
 
 // failureLogMessage returns the log message for a server-side failure, including advice for the
@@ -114,4 +117,23 @@ func (f *failureLogLimiter) allow(key failureKey, now time.Time) (allowed bool, 
 	c.written++
 	suppressed, c.suppressed = c.suppressed, 0
 	return true, suppressed
+}
+
+// publishTrace publishes the finished request to the trace hub.
+func (c *call) publishTrace(took time.Duration) {
+	if c.delegated || !c.s.cfg.Traces.ShouldPublish(c.w.status, took) {
+		return
+	}
+	r := &trace.Request{Audit: c.auditEntry(), Method: c.r.Method, Span: c.w.span}
+	if c.w.started {
+		r.FirstByte = c.w.startedAt.Sub(c.start)
+	}
+	if r.Audit.AccessKey == "" && !c.s.cfg.Audit.Enabled() { // otherwise auditEntry has done this
+		auditing.SetCachedClaimedKey(r.Audit, c.r, c.s.cfg.Credentials)
+	}
+	// The message of a 4xx error is omitted, because it can quote any part of the request.
+	if status := effectiveStatus(c); status >= http.StatusInternalServerError && status != http.StatusNotImplemented {
+		r.Cause = c.err
+	}
+	c.s.cfg.Traces.Publish(r)
 }

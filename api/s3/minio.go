@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"holdfast/api/auditing"
+	"holdfast/api/s3/params"
 	"holdfast/internal/kind"
 )
 
@@ -22,8 +23,8 @@ func (c *call) minioQuery() string {
 		return ""
 	}
 	for i := range c.query {
-		if slices.Contains(minioQueries, c.query[i].name) {
-			return c.query[i].name
+		if slices.Contains(minioQueries, c.query[i].Name) {
+			return c.query[i].Name
 		}
 	}
 	return ""
@@ -57,26 +58,19 @@ func (c *call) serveMinIO() error {
 		c.route = c.s.router.unknown // do not log the request as an S3 operation
 		c.r.SetPathValue("bucket", c.bucket)
 		c.r.SetPathValue("call", name)
-		c.delegated = true
-		auditing.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
-		return nil
+	} else if c.s.cfg.MinIO == nil || !strings.HasPrefix(c.key, "admin/") {
+		return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
 	}
-	if c.s.cfg.MinIO != nil && strings.HasPrefix(c.key, "admin/") {
-		c.delegated = true
-		auditing.Serve(c.s.cfg.Audit, c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
-		return nil
-	}
-	return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
+	c.delegated = true
+	auditing.Serve(c.s.cfg.Audit, &c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
+	return nil
 }
-
-// queryListen is the query parameter that identifies a MinIO event stream request.
-const queryListen = "events"
 
 // rejectListenRequest returns an error if the request is for an event stream. It must run before
 // authentication, because MinIO clients sign the repeated "events" parameter without sorting its
 // values, and would otherwise get a signature mismatch instead of this error.
 func (c *call) rejectListenRequest() error {
-	if c.r.Method != get || c.level == levelObject || !c.query.has(queryListen) {
+	if c.r.Method != get || c.level == levelObject || !c.query.Has(params.QueryListen) {
 		return nil
 	}
 	c.route = c.s.router.unknown
@@ -95,20 +89,20 @@ var unsupportedMinIOQueries = [3][]string{
 // DELETE /BUCKET?minio-inventory would delete the bucket.
 func (c *call) rejectMinIOExtension() error {
 	for i := range c.query {
-		if name := c.query[i].name; slices.Contains(unsupportedMinIOQueries[c.level], name) {
+		if name := c.query[i].Name; slices.Contains(unsupportedMinIOQueries[c.level], name) {
 			c.route = c.s.router.unknown
 			return unsupportedExtensionError(name + " parameter")
 		}
 	}
 	switch {
 	// DeleteBucket ignores this header, because it already fails if the bucket is not empty.
-	case c.route.op == "DeleteObject" && c.isHeaderTrue("X-Minio-Force-Delete"):
+	case c.route.op == "DeleteObject" && params.IsTrue(c.r.Header, "X-Minio-Force-Delete"):
 		return unsupportedExtensionError(`forced delete (mc rm --purge). Use "mc rm --versions --force"`)
-	case (c.r.Method == get || c.r.Method == head) && c.isHeaderTrue("X-Minio-Extract"):
+	case (c.r.Method == get || c.r.Method == head) && params.IsTrue(c.r.Header, "X-Minio-Extract"):
 		return unsupportedExtensionError("access to the files in a ZIP archive (mc --zip). Download the archive instead")
 	// Reject the header only from MinIO clients. Other clients treat it as ordinary metadata, and
 	// may be copying it from another object.
-	case c.route.op == opPutObject && c.isHeaderTrue("X-Amz-Meta-Snowball-Auto-Extract") && strings.HasPrefix(c.header("User-Agent"), "MinIO ("):
+	case c.route.op == opPutObject && params.IsTrue(c.r.Header, "X-Amz-Meta-Snowball-Auto-Extract") && strings.HasPrefix(c.header("User-Agent"), "MinIO ("):
 		return unsupportedExtensionError("extraction of Snowball archives. Upload the files individually")
 	}
 	return nil

@@ -3,20 +3,11 @@ package s3
 import (
 	"strings"
 
-	"holdfast/bucket/acl"
+	"holdfast/api/s3/s3err"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/object"
 )
-
-// displayOwner returns the user to show in a listing for the given canonical ID. It returns the
-// bucket owner if the ID is empty or ACLs are disabled.
-func (c *call) displayOwner(canonicalID string) acl.User {
-	if b, err := c.bucketInfo(); err == nil && (canonicalID == "" || !c.s.rulesFor(b).aclsEnabled()) {
-		canonicalID = b.Owner
-	}
-	return c.s.aclUser(canonicalID)
-}
 
 // ownerID returns the ID to store when the caller becomes the owner of an object or the initiator
 // of an upload. It returns "" if the caller's account owns the bucket.
@@ -25,19 +16,6 @@ func (c *call) ownerID() string {
 		return ""
 	}
 	return c.principal.Account.Canonical
-}
-
-// writerID returns the ID that records the caller as the writer of an object. All sessions of a
-// role share one ID.
-func (c *call) writerID() string {
-	switch c.principal.Type {
-	case policy.Anonymous:
-		return object.AnonymousWriter
-	case policy.AssumedRole:
-		role, _, _ := strings.Cut(c.principal.ID, ":")
-		return role
-	}
-	return c.principal.ID
 }
 
 // Request headers that specify the expected bucket owner and who pays for the request.
@@ -51,10 +29,10 @@ const (
 // account ID.
 func (s *Server) matchExpectedOwner(values []string, canonicalID string) error {
 	switch text := strings.Join(values, ","); {
-	case text == canonicalID || text == s.accountID(canonicalID):
+	case text == canonicalID || text == s.buckets.AccountID(canonicalID):
 		return nil
 	case isHex(text, len(canonicalID)) || isHex(text, accountDigits) && strings.Trim(text, "0123456789") == "":
-		return standardError(kind.AccessDenied)
+		return s3err.Standard(kind.AccessDenied)
 	default:
 		return kind.New(kind.InvalidBucketOwner, "The value of the expected bucket owner parameter must be an AWS Account ID... [%s]", text)
 	}
@@ -90,4 +68,17 @@ func (c *call) checkSourceOwner(bucket string) error {
 		return err
 	}
 	return c.s.matchExpectedOwner(want, b.Owner)
+}
+
+// writerID returns the ID that records the caller as the writer of an object. All sessions of a
+// role share one ID.
+func writerID(who *policy.Principal) string {
+	switch who.Type {
+	case policy.Anonymous:
+		return object.AnonymousWriter
+	case policy.AssumedRole:
+		role, _, _ := strings.Cut(who.ID, ":")
+		return role
+	}
+	return who.ID
 }

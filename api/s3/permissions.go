@@ -6,6 +6,7 @@ import (
 
 	"holdfast/api/permissions"
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/params"
 	"holdfast/identity/policy"
 	"holdfast/object/ciphertext"
 )
@@ -57,7 +58,7 @@ func permissionRow(requirement *authz.Requirement, op string) permissions.Row {
 var conditionalPermissions = []permissions.Row{
 	{API: apiS3, Route: "deletes and retention reductions", Permission: policy.BypassGovernanceRetention, Resource: "object", Headers: []string{headerLockBypass}},
 	{API: apiS3, Route: "CopyObject with tags", Permission: policy.GetObjectTagging + " on the source, " + policy.PutObjectTagging, Resource: "object", Headers: []string{"X-Amz-Tagging-Directive"}},
-	{API: apiS3, Route: "SSE-KMS uploads, including by bucket default, and UpdateObjectEncryption", Permission: policy.KMSGenerateDataKey, Resource: "master key", Headers: []string{headerSSE, "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"}},
+	{API: apiS3, Route: "SSE-KMS uploads, including by bucket default, and UpdateObjectEncryption", Permission: policy.KMSGenerateDataKey, Resource: "master key", Headers: []string{params.HeaderSSE, "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id"}},
 	{API: apiS3, Route: "SSE-KMS reads, UpdateObjectEncryption, PutBucketReplication for SSE-KMS objects", Permission: policy.KMSDecrypt, Resource: "master key"},
 	{API: apiS3, Route: "PutBucketReplication, PutBucketNotificationConfiguration", Permission: "operator approval for the account: `holdfast admin target allow`", Resource: "target"},
 	{API: apiS3, Route: "PutBucketReplication", Permission: policy.GetObjectVersion, Resource: "replicated objects"},

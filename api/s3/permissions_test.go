@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"holdfast/api/s3/params"
 )
 
 // harmlessHeaders lists the headers that require no permission. They are only validated, compared,
@@ -22,14 +24,14 @@ var harmlessHeaders = strings.Fields(`
 	X-Amz-Checksum-Sha1 X-Amz-Checksum-Sha256 X-Amz-Checksum-Type X-Amz-Sdk-Checksum-Algorithm
 	X-Amz-Copy-Source- X-Amz-Copy-Source-Range X-Amz-Copy-Source-Server-Side-Encryption- X-Amz-Copy-Source-Server-Side-Encryption-Customer-
 	X-Amz-Server-Side-Encryption-Customer- X-Amz-Meta- X-Amz-Meta-Snowball-Auto-Extract X-Amz-Metadata-Directive X-Amz-Storage-Class X-Amz-Website-Redirect-Location
-	X-Amz-Request-Payer X-Amz-Mfa X-Amz-Confirm-Remove-Self-Bucket-Access
+	X-Amz-Server-Side-Encryption-Customer-Algorithm X-Amz-Request-Payer X-Amz-Mfa X-Amz-Confirm-Remove-Self-Bucket-Access
 	X-Amz-Max-Parts X-Amz-Mp-Object-Size X-Amz-Object-Attributes X-Amz-Part-Number-Marker X-Amz-If-Match-Initiated-Time X-Amz-Write-Offset-Bytes
 	X-Amz-Bucket-Namespace X-Amz-Skip-Destination-Validation X-Amz-Transition-Default-Minimum-Object-Size
 	X-Amz-Object-Lock-Event-Hold X-Amz-Object-Lock-Event-Hold-Duration-Days X-Amz-Object-Lock-Event-Hold-Duration-Years`)
 
 // Every header that the code reads must be in the permissions table or in harmlessHeaders.
 func TestPermissionsCoverAllHeaders(t *testing.T) {
-	known := append(slices.Clone(harmlessHeaders), headerCopySource) // copies have their own routes and requirements
+	known := append(slices.Clone(harmlessHeaders), params.HeaderCopySource) // copies have their own routes and requirements
 	for _, row := range newTestServer(t).server.Permissions() {
 		known = append(known, row.Headers...)
 	}

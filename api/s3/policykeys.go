@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/bucketconfig"
+	"holdfast/api/s3/params"
 	"holdfast/bucket/tagging"
 	"holdfast/identity/policy"
 )
@@ -15,12 +17,12 @@ import (
 // keyHeaders maps condition keys to the request headers that supply their values.
 var keyHeaders = map[string]string{
 	"aws:referer": "Referer", "aws:useragent": "User-Agent",
-	"s3:x-amz-acl": headerACL, "s3:x-amz-grant-full-control": headerGrantFullControl, "s3:x-amz-grant-read": headerGrantRead,
-	"s3:x-amz-grant-read-acp": headerGrantReadACP, "s3:x-amz-grant-write": headerGrantWrite, "s3:x-amz-grant-write-acp": headerGrantWriteACP,
+	"s3:x-amz-acl": authz.HeaderACL, "s3:x-amz-grant-full-control": authz.HeaderGrantFullControl, "s3:x-amz-grant-read": authz.HeaderGrantRead,
+	"s3:x-amz-grant-read-acp": authz.HeaderGrantReadACP, "s3:x-amz-grant-write": authz.HeaderGrantWrite, "s3:x-amz-grant-write-acp": authz.HeaderGrantWriteACP,
 	"s3:x-amz-content-sha256": "X-Amz-Content-Sha256", "s3:x-amz-storage-class": "X-Amz-Storage-Class",
-	"s3:x-amz-server-side-encryption": headerSSE, "s3:x-amz-server-side-encryption-aws-kms-key-id": "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id",
-	"s3:x-amz-server-side-encryption-customer-algorithm": prefixCustomer + suffixAlgorithm, "s3:x-amz-metadata-directive": "X-Amz-Metadata-Directive",
-	"s3:x-amz-object-ownership":          headerOwnership,
+	"s3:x-amz-server-side-encryption": params.HeaderSSE, "s3:x-amz-server-side-encryption-aws-kms-key-id": "X-Amz-Server-Side-Encryption-Aws-Kms-Key-Id",
+	"s3:x-amz-server-side-encryption-customer-algorithm": params.HeaderCustomerAlgorithm, "s3:x-amz-metadata-directive": "X-Amz-Metadata-Directive",
+	"s3:x-amz-object-ownership":          authz.HeaderOwnership,
 	"s3:x-amz-website-redirect-location": "X-Amz-Website-Redirect-Location",
 }
 
@@ -30,7 +32,7 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 		return values
 	}
 	if header, ok := keyHeaders[key]; ok {
-		if c.route.op == opUpdateEncryption && (header == headerSSE || header == headerSSE+"-Aws-Kms-Key-Id") {
+		if c.route.op == opUpdateEncryption && (header == params.HeaderSSE || header == params.HeaderSSE+"-Aws-Kms-Key-Id") {
 			return c.updateEncryptionConditionKey(key)
 		}
 		return c.r.Header[header]
@@ -52,7 +54,7 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 	}
 	switch key {
 	case "s3:if-none-match":
-		return c.r.Header[ifNoneMatch]
+		return c.r.Header[params.IfNoneMatch]
 	case "s3:if-match":
 		return c.ifMatchConditionKey(input)
 	case "aws:sourceip":
@@ -64,19 +66,19 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 	case "s3:versionid":
 		return sliceIfNotEmpty(input.Version)
 	case "s3:prefix", "s3:delimiter", "s3:max-keys":
-		return c.queryConditionKey(strings.TrimPrefix(key, "s3:"), input.Prefix)
+		return queryConditionKey(c.query, strings.TrimPrefix(key, "s3:"), input.Prefix)
 	case "s3:authtype", "s3:signatureversion", "s3:signatureage":
 		return c.signatureConditionKey(key)
 	case "s3:tlsversion":
-		return c.tlsVersion()
+		return tlsVersion(c.r.TLS)
 	case "kms:viaservice":
 		return []string{"s3." + c.s.cfg.Region + ".amazonaws.com"}
 	case "s3:objectcreationoperation":
-		return c.creationConditionKey()
+		return c.route.creationConditionKey()
 	case "s3:locationconstraint":
 		return c.locationConditionKey()
 	case "s3:x-amz-copy-source":
-		return c.copySourceConditionKey()
+		return copySourceConditionKey(c.header(params.HeaderCopySource))
 	case "s3:requestobjecttagkeys":
 		return tagNames(c.requestTags())
 	}
@@ -86,11 +88,11 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 // ifMatchConditionKey returns the value of s3:if-match. A write with "If-Match: *" can replace any
 // object, so it has no value and cannot satisfy a policy that requires conditional writes.
 func (c *call) ifMatchConditionKey(input authz.ConditionInput) []string {
-	values := c.r.Header[ifMatch]
+	values := c.r.Header[params.IfMatch]
 	switch {
 	case c.route.op == "DeleteObjects":
 		return sliceIfNotEmpty(input.ETag) // the request header does not apply to the entries
-	case c.creationConditionKey() != nil && slices.Contains(parseETagList(values, false), "*"):
+	case c.route.creationConditionKey() != nil && slices.Contains(params.ParseETagList(values, false), "*"):
 		return nil
 	}
 	return values
@@ -101,18 +103,6 @@ func sliceIfNotEmpty(v string) []string {
 		return nil
 	}
 	return []string{v}
-}
-
-// queryConditionKey returns the value of a condition key that comes from a query parameter. If
-// prefixOverride is not empty, it is used in place of the "prefix" parameter.
-func (c *call) queryConditionKey(name, prefixOverride string) []string {
-	if name == "prefix" && prefixOverride != "" {
-		return []string{prefixOverride}
-	}
-	if !c.query.has(name) {
-		return nil
-	}
-	return []string{c.query.get(name)}
 }
 
 func (c *call) signatureConditionKey(key string) []string {
@@ -135,45 +125,6 @@ func (c *call) signatureConditionKey(key string) []string {
 	return []string{strconv.FormatInt(max(c.requestTime().Sub(c.identity.Signed), 0).Milliseconds(), 10)}
 }
 
-func (c *call) tlsVersion() []string {
-	if c.r.TLS == nil {
-		return nil
-	}
-	switch c.r.TLS.Version {
-	case tls.VersionTLS12:
-		return []string{"1.2"}
-	case tls.VersionTLS13:
-		return []string{"1.3"}
-	}
-	return nil
-}
-
-// copySourceConditionKey returns the decoded copy source with and without a leading slash, because
-// policies use both forms.
-func (c *call) copySourceConditionKey() []string {
-	if c.r.Header[headerCopySource] == nil {
-		return nil
-	}
-	src, err := parseCopySource(c.header(headerCopySource))
-	if err != nil {
-		return nil
-	}
-	name := src.Bucket + "/" + src.Key
-	return []string{name, "/" + name}
-}
-
-// creationConditionKey returns the value of s3:ObjectCreationOperation. Policies that require
-// conditional writes use it to exempt the intermediate steps of a multipart upload.
-func (c *call) creationConditionKey() []string {
-	switch c.route.op {
-	case "CreateMultipartUpload", "UploadPart", "UploadPartCopy":
-		return []string{"false"}
-	case "PutObject", "PostObject", "CopyObject", "CompleteMultipartUpload":
-		return []string{"true"}
-	}
-	return nil
-}
-
 // requestTags returns the tags that the request sets, in their stored encoding.
 func (c *call) requestTags() string {
 	if c.copiesTags() {
@@ -187,16 +138,16 @@ func (c *call) requestTags() string {
 		set, _ := tagging.ParseObject(text)
 		return set.Header()
 	}
-	tags, _ := parseTaggingHeader(c.r.Header)
+	tags, _ := params.ParseTaggingHeader(c.r.Header)
 	return tags
 }
 
 func (c *call) bucketTag(name string) []string {
 	b, err := c.bucketInfo()
-	if err != nil || len(b.Documents[settingTagging]) == 0 {
+	if err != nil {
 		return nil
 	}
-	set, err := tagging.ParseBucket(string(b.Documents[settingTagging]))
+	set, err := bucketconfig.Tags(b)
 	if err != nil {
 		return nil
 	}
@@ -228,4 +179,40 @@ func tagNames(encodedTags string) (names []string) {
 		names = append(names, t.Key)
 	}
 	return names
+}
+
+func tlsVersion(state *tls.ConnectionState) []string {
+	if state == nil {
+		return nil
+	}
+	switch state.Version {
+	case tls.VersionTLS12:
+		return []string{"1.2"}
+	case tls.VersionTLS13:
+		return []string{"1.3"}
+	}
+	return nil
+}
+
+// queryConditionKey returns the value of a condition key that comes from a query parameter. If
+// prefixOverride is not empty, it is used in place of the "prefix" parameter.
+func queryConditionKey(q params.Query, name, prefixOverride string) []string {
+	if name == "prefix" && prefixOverride != "" {
+		return []string{prefixOverride}
+	}
+	if !q.Has(name) {
+		return nil
+	}
+	return []string{q.Get(name)}
+}
+
+// copySourceConditionKey returns the decoded copy source with and without a leading slash, because
+// policies use both forms.
+func copySourceConditionKey(header string) []string {
+	src, err := params.ParseCopySource(header)
+	if err != nil {
+		return nil
+	}
+	name := src.Bucket + "/" + src.Key
+	return []string{name, "/" + name}
 }

@@ -8,7 +8,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"io"
 	"mime/multipart"
 	"net/http"
 	"slices"
@@ -16,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"holdfast/internal/kind"
+	"holdfast/api/s3/form"
 	"holdfast/internal/testsupport/slowtest"
 )
 
@@ -138,7 +137,7 @@ func TestPostObjectIgnoresFieldsAfterFile(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()
 	b := newTestServer(t).createDocsBucket()
-	for _, size := range []int{0, 11, postReadAhead, postReadAhead + 1, postReadAhead + maxPostTrailing, postReadAhead + maxPostTrailing + 500, 3 << 20} {
+	for _, size := range []int{0, 11, form.ReadAhead, form.ReadAhead + 1, form.ReadAhead + form.MaxTrailing, form.ReadAhead + form.MaxTrailing + 500, 3 << 20} {
 		for _, after := range []string{"", "Upload", strings.Repeat("x", 60_000)} {
 			f := newBrowserForm()
 			f.conditions[5] = []any{"content-length-range", size, size}
@@ -151,7 +150,7 @@ func TestPostObjectIgnoresFieldsAfterFile(t *testing.T) {
 		}
 	}
 	f := newBrowserForm()
-	f.file, f.after = make([]byte, 3<<20), strings.Repeat("x", maxPostTrailing)
+	f.file, f.after = make([]byte, 3<<20), strings.Repeat("x", form.MaxTrailing)
 	b.wantError(400, "MalformedPOSTRequest", b.post(f))
 	f.after = ""
 	f.conditions[5] = []any{"content-length-range", 0, 3<<20 - 1}
@@ -240,7 +239,7 @@ func TestAttack_A7_FormPolicyIsEnforced(t *testing.T) {
 			f.fields = [][2]string{{"key", "up/x"}, {"policy", f.policy()}}
 		}, 403, "AccessDenied"},
 		{"no file", func(f *browserForm) { f.noFile = true }, 400, "IncorrectNumberOfFilesInPostRequest"},
-		{"fields too large", func(f *browserForm) { f.set("x-ignore-me", strings.Repeat("x", maxPostFields)) }, 400, "MaxPostPreDataLengthExceeded"},
+		{"fields too large", func(f *browserForm) { f.set("x-ignore-me", strings.Repeat("x", form.MaxFields)) }, 400, "MaxPostPreDataLengthExceeded"},
 		{"empty condition", func(f *browserForm) { f.conditions = append(f.conditions, map[string]string{}) }, 400, "InvalidPolicyDocument"},
 		{"unknown operator", func(f *browserForm) { f.conditions = append(f.conditions, []any{"ends-with", "$key", ""}) }, 400, "InvalidPolicyDocument"},
 		{"a name for the bucket", func(f *browserForm) { f.set("bucket", "other") }, 403, "AccessDenied"},
@@ -278,46 +277,6 @@ func TestPostSignatureV2IsOffByDefault(t *testing.T) {
 	b.wantError(403, "SignatureDoesNotMatch", b.post(f))
 	f.set("AWSAccessKeyId", "nobody")
 	b.wantError(403, "SignatureDoesNotMatch", b.post(f))
-}
-
-func FuzzPostForm(f *testing.F) {
-	body, _ := newBrowserForm().body()
-	boundary := body[2:strings.Index(body, "\r\n")]
-	f.Add(body, boundary)
-	f.Add("--b\r\nContent-Disposition: form-data; name=\"file\"\r\n\r\nx\r\n--b", "b")
-	f.Fuzz(func(t *testing.T, body, boundary string) {
-		p := newPostForm(strings.NewReader(body), boundary)
-		if p.readFields() != nil {
-			return
-		}
-		r, n, whole, err := p.openFile(int64(len(body)), func(int64) error { return nil }, func() {})
-		if err != nil {
-			return
-		}
-		got, err := io.ReadAll(r)
-		if err == nil && (int64(len(got)) != n || !whole || !strings.Contains(body, string(got))) {
-			t.Fatalf("a file of %d bytes has %d", n, len(got))
-		}
-	})
-}
-
-func FuzzPostPolicy(f *testing.F) {
-	f.Add(newBrowserForm().policy())
-	f.Add(base64.StdEncoding.EncodeToString([]byte(`{"expiration":"2030-01-01T00:00:00Z","conditions":[["eq","$key",null],{"acl":1}]}`)))
-	f.Fuzz(func(t *testing.T, text string) {
-		p, err := parsePostPolicy(text)
-		if err != nil {
-			if !kind.Is(err, kind.InvalidPolicyDocument) {
-				t.Fatal(err)
-			}
-			return
-		}
-		fields := map[string]string{"x-amz-meta-nobody-named-me": "x"}
-		covered := slices.ContainsFunc(p.conditions, func(c postCondition) bool { return c.field == "x-amz-meta-nobody-named-me" })
-		if p.check(fields, testTime) == nil && !covered {
-			t.Fatal("a field without a condition was accepted")
-		}
-	})
 }
 
 func noRedirect(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }

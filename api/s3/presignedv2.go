@@ -3,6 +3,8 @@ package s3
 import (
 	"slices"
 
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/trace"
@@ -29,15 +31,15 @@ func (rt router) isSubresource(paramName string) bool {
 }
 
 // hasSignatureV2 reports whether the query has any Signature Version 2 credentials.
-func (q query) hasSignatureV2() bool { return q.has("AWSAccessKeyId") || q.has("Signature") }
+func hasSignatureV2(q params.Query) bool { return q.Has("AWSAccessKeyId") || q.Has("Signature") }
 
 // moveV2CopySourceToHeader moves x-amz-copy-source from the query of a Signature Version 2
 // presigned URL to the headers. It must run before routing, because the header distinguishes a copy
 // from an upload. The signature covers the value.
 func (c *call) moveV2CopySourceToHeader() {
-	i := slices.IndexFunc(c.query, func(p param) bool { return p.name == "x-amz-copy-source" })
-	if i >= 0 && c.s.cfg.PresignSignatureV2 && c.query.hasSignatureV2() && len(c.r.Header[headerCopySource]) == 0 {
-		c.r.Header[headerCopySource] = []string{c.query[i].value}
+	i := slices.IndexFunc(c.query, func(p params.Param) bool { return p.Name == "x-amz-copy-source" })
+	if i >= 0 && c.s.cfg.PresignSignatureV2 && hasSignatureV2(c.query) && len(c.r.Header[params.HeaderCopySource]) == 0 {
+		c.r.Header[params.HeaderCopySource] = []string{c.query[i].Value}
 		c.query = slices.Delete(c.query, i, i+1)
 	}
 }
@@ -45,8 +47,8 @@ func (c *call) moveV2CopySourceToHeader() {
 // authenticate verifies the request's signature and sets the caller's identity.
 func (c *call) authenticate() (err error) {
 	defer c.w.span.Enter(trace.Authorization).Leave()
-	if c.query.hasSignatureV2() && !c.s.cfg.PresignSignatureV2 {
-		return badRequest("This server does not accept presigned URLs with Signature Version 2 (--presign-signature-v2=false). " +
+	if hasSignatureV2(c.query) && !c.s.cfg.PresignSignatureV2 {
+		return s3err.BadRequest("This server does not accept presigned URLs with Signature Version 2 (--presign-signature-v2=false). " +
 			`Presign with version 4: in boto3, use Config(signature_version="s3v4"); in the AWS CLI, run "aws configure set default.s3.signature_version s3v4".`)
 	}
 	c.identity, c.payload, err = c.s.verifier.Verify(c.r)

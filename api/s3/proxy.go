@@ -90,3 +90,19 @@ func parseHop(hop string) (netip.Addr, bool) {
 func (s *Server) isTrustedProxy(a netip.Addr) bool {
 	return slices.ContainsFunc(s.cfg.TrustedProxies, func(p netip.Prefix) bool { return p.Contains(a) })
 }
+
+// baseURL returns the scheme and host that the client used.
+func (s *Server) baseURL(r *http.Request) string {
+	if s.overTLS(r) {
+		return "https://" + r.Host
+	}
+	return "http://" + r.Host
+}
+
+func parseRemoteAddr(remote string) (netip.Addr, bool) {
+	ap, err := netip.ParseAddrPort(remote)
+	if err != nil {
+		return netip.Addr{}, false
+	}
+	return ap.Addr().Unmap(), true
+}

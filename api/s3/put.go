@@ -4,6 +4,8 @@ import (
 	"io"
 	"net/http"
 
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/notification"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -25,7 +27,7 @@ func (c *call) putObject() error {
 	if err := c.parseWriteEncryption(); err != nil {
 		return err
 	}
-	cond, err := c.parseWriteCondition()
+	cond, err := params.WriteCondition(c.r.Header)
 	if err != nil {
 		return err
 	}
@@ -38,7 +40,7 @@ func (c *call) putObject() error {
 	}
 	res, err := c.s.cfg.Engine.Put(c.ctx, object.PutRequest{
 		Bucket: c.bucket, Key: c.key, Body: u.body, Size: u.size, ContentMD5: u.md5, Checksum: u.checksum,
-		Customer: c.customer, SSE: c.sse, Condition: cond, Attributes: a,
+		Customer: c.keys.Customer, SSE: c.keys.SSE, Condition: cond, Attributes: a,
 		Events: c.eventsFunc(c.key, notification.ObjectCreatedPut, ""),
 	})
 	if err != nil {
@@ -46,11 +48,11 @@ func (c *call) putObject() error {
 	}
 	h := newHeaders(c.w.Header())
 	h.set("ETag", quoteETag(res.ETag))
-	c.setVersionHeader(res.VersionID)
+	c.w.setVersionHeader(res.VersionID)
 	c.setExpirationHeader(&h, &res)
 	setChecksumHeaders(&h, res.Checksum)
-	c.setEncryptionHeaders(&h, c.sse)
-	c.sendEmpty(http.StatusOK)
+	c.setEncryptionHeaders(&h, c.keys.SSE)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
 }
 
@@ -67,15 +69,15 @@ type uploadBody struct {
 func (c *call) openUploadBody() (uploadBody, error) {
 	var u uploadBody
 	var err error
-	if u.md5, err = c.contentMD5(); err != nil {
+	if u.md5, err = params.ContentMD5(c.r.Header); err != nil {
 		return u, err
 	}
-	checksum, err := c.bodyChecksum()
+	checksum, err := params.BodyChecksum(c.r.Header, c.payload.Trailers)
 	if err != nil {
 		return u, err
 	}
 	if c.payload.DecodedLength > object.MaxPutSize {
-		return u, standardError(kind.EntityTooLarge)
+		return u, s3err.Standard(kind.EntityTooLarge)
 	}
 	body, size, trailers, err := c.openContent()
 	if err != nil {

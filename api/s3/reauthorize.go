@@ -30,7 +30,7 @@ func (c *call) onBodyReceived() error {
 	if c.body.large {
 		c.s.largeBodies.Remove(&c.body)
 	}
-	if c.reservedBytes > 0 {
+	if c.body.reserved > 0 {
 		c.s.senders.Remove(&c.body)
 	}
 	if time.Since(c.authorizedAt) < c.s.cfg.decisionAge {
@@ -81,8 +81,8 @@ func (c *call) sessionToken() string {
 	}
 	const name = "X-Amz-Security-Token"
 	for _, p := range c.query {
-		if strings.EqualFold(p.name, name) {
-			return p.value
+		if strings.EqualFold(p.Name, name) {
+			return p.Value
 		}
 	}
 	return c.header(name)

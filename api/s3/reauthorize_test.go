@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/api/s3/form"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
@@ -50,7 +51,7 @@ func sendRequestsWithBodies(b *testServer, k *changingCredentials) (denied, done
 	k.disabled.Store(false)
 	tags := "<Tagging><TagSet><Tag><Key>a</Key><Value>1</Value></Tag></TagSet></Tagging>"
 	large := newBrowserForm()
-	large.file = make([]byte, postReadAhead+maxPostTrailing+1000)
+	large.file = make([]byte, form.ReadAhead+form.MaxTrailing+1000)
 	for _, row := range []struct {
 		name string
 		send func() reply

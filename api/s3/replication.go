@@ -1,22 +1,24 @@
 package s3
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"net/http"
-	"slices"
+	"net/url"
 	"strconv"
-	"strings"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/bucketconfig"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/lock"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/replication"
-	"holdfast/bucket/versioning"
+	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
-	"holdfast/internal/plaintext"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
@@ -51,7 +53,7 @@ func (c *call) putReplica() error {
 		return err
 	}
 	if r.Sealed == nil && c.payload.DecodedLength > object.MaxPutSize {
-		return standardError(kind.EntityTooLarge)
+		return s3err.Standard(kind.EntityTooLarge)
 	}
 	if err := c.applyUploadRulesToReplica(r); err != nil {
 		return err
@@ -65,7 +67,7 @@ func (c *call) putReplica() error {
 	if err != nil {
 		return err
 	}
-	c.sendTransferState(headerReplica, missing)
+	c.w.sendTransferState(headerReplica, missing)
 	return nil
 }
 
@@ -74,23 +76,12 @@ func (c *call) putReplica() error {
 func (c *call) openTransferBody() (io.Reader, error) {
 	switch {
 	case c.payload.DecodedLength > ciphertext.MaxBodySize:
-		return nil, standardError(kind.EntityTooLarge)
+		return nil, s3err.Standard(kind.EntityTooLarge)
 	case c.payload.DecodedLength <= 0:
 		return nil, nil
 	}
 	body, _, _, err := c.openContent()
 	return body, err
-}
-
-// sendTransferState sends a 200 response in which the given header holds the number of the first
-// missing part, or replicaDone if missing is 0.
-func (c *call) sendTransferState(header string, missing int) {
-	h := newHeaders(c.w.Header())
-	h.set(header, replicaDone)
-	if missing > 0 {
-		h.set(header, strconv.Itoa(missing))
-	}
-	c.sendEmpty(http.StatusOK)
 }
 
 // applyUploadRulesToReplica validates a replica and applies the bucket's defaults as for a normal
@@ -102,51 +93,36 @@ func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
 		return nil
 	}
 	for name := range r.Metadata { // these names were not validated by net/http
-		if !validHeaderName(name) {
-			return badArgument("The name of a metadata header contains invalid characters.")
+		if !params.ValidHeaderName(name) {
+			return s3err.BadArgument("The name of a metadata header contains invalid characters.")
 		}
 	}
 	a := object.Attributes{Protection: r.Protection}
-	if err := parseObjectHeaders(&a, uploadHeaders(&r.Attributes)); err != nil {
+	if err := params.ParseObjectHeaders(&a, params.UploadHeaders(&r.Attributes)); err != nil {
 		return err
 	}
 	r.Attributes = a
-	conf, err := c.bucketEncryption()
+	b, err := c.bucketInfo()
 	if err != nil {
 		return err
 	}
+	var byDefault seal.SSE
 	if r.Sealed != nil { // SSE-C takes precedence over the default encryption
-		c.applySSECBlock(r.Sealed, conf)
-	} else if byDefault := bucketSSE(conf); byDefault.Method != 0 {
+		err = c.s.buckets.ApplySSECBlock(b, r.Sealed)
+	} else if byDefault, err = bucketconfig.DefaultSSE(b); byDefault.Method != 0 {
 		r.SSE = byDefault
 	}
-	if r.SSE.Method == seal.SSEKMS {
-		if r.SSE.KeyID, err = c.s.cfg.KMSNames.ParseKeyID(r.SSE.KeyID); err != nil {
-			return err
-		}
-	}
-	b, err := c.bucketInfo()
-	if err != nil || !b.ObjectLock {
+	if err != nil {
 		return err
 	}
-	least, err := defaultRetention(b, c)
+	if err := c.s.buckets.ResolveKeyID(&r.SSE); err != nil || !b.ObjectLock {
+		return err
+	}
+	least, err := c.s.buckets.DefaultRetention(b)
 	if least.Mode != lock.NoMode {
 		r.MinRetention = toStoredRetention(least)
 	}
 	return err
-}
-
-// uploadHeaders returns the request headers that an upload would need in order to produce the given
-// attributes.
-func uploadHeaders(attrs *object.Attributes) http.Header {
-	h := http.Header{headerStorageClass: {attrs.StorageClass}, headerTagging: {attrs.Tags}}
-	for _, name := range storedHeaders {
-		h[name] = []string{attrs.Headers[name]}
-	}
-	for name, v := range attrs.Metadata {
-		h[prefixMeta+name] = []string{v}
-	}
-	return h
 }
 
 // Event names used for replication.
@@ -159,161 +135,56 @@ const (
 	eventLock = "ObjectLock:Put"
 )
 
-// Replicas provides access to the replication targets that the operator has defined.
-type Replicas interface {
-	// Find returns the name of the matching target, or "" if there is none. An empty name matches
-	// if exactly one target is defined.
-	Find(ctx context.Context, name string) (string, error)
-	// Begin is called when a bucket gets new replication rules. If includeExisting is set, it
-	// starts replicating the objects that are already in the bucket.
-	Begin(ctx context.Context, bucket string, includeExisting bool) error
-	// Permit returns an error if the account with the given ID is not allowed to replicate to the
-	// given bucket on the named target.
-	Permit(ctx context.Context, name, account, bucket string) error
-	// Release removes the named target if it was created together with a replication rule and no
-	// rule uses it anymore.
-	Release(ctx context.Context, name string) error
-}
-
-// onPutReplication validates and authorizes new replication rules and records their author.
-func onPutReplication(c *call, b *object.BucketInfo, setting xmlio.Writable, change *object.BucketChange) error {
-	if versioningState(b) != versioning.Enabled {
-		return badRequest("Versioning must be 'Enabled' on the bucket to apply a replication configuration")
-	}
-	change.IfRevision = b.Revision // fail if versioning changes concurrently
-	config, used, existing, encrypted := setting.(*replication.Config), false, false, false
-	for i := range config.Rules {
-		if !config.Rules[i].Enabled {
-			continue
-		}
-		used, existing = true, existing || config.Rules[i].ExistingObjects == replication.On
-		encrypted = encrypted || config.Rules[i].KMSEncrypted == replication.On
-		name, found := config.Rules[i].Destination.TargetName(), ""
-		if c.s.cfg.Replicas != nil {
-			var err error
-			if found, err = c.s.cfg.Replicas.Find(c.ctx, name); err != nil {
-				return err
-			}
-		}
-		switch {
-		case found == "" && name == "":
-			return badRequest("Destination bucket must exist. This server has either no replication target or several. If it has several, select one in the ARN: arn:aws:s3::TARGET:BUCKET. An operator can define targets with: holdfast admin target add NAME --kind s3")
-		case found == "":
-			return badRequest("Destination bucket must exist. This server has no target %q for replication. An operator can define it with: holdfast admin target add %s --kind s3", name, plaintext.ShellWord(name, "NAME"))
-		case name == "":
-			change.Documents[object.DocumentReplicaStore] = []byte(found)
-		}
-		if err := c.authorizeTarget(c.s.cfg.Replicas, b, found, config.Rules[i].Destination.BucketName()); err != nil {
-			return err
-		}
-		if err := c.authorizeReplicationRule(b, &config.Rules[i]); err != nil {
-			return err
-		}
-	}
-	if err := c.recordAuthor(change); err != nil {
-		return err
-	}
-	change.Documents[object.DocumentReplicaBy] = nil
-	if encrypted {
-		if err := c.recordKMSPrincipal(b, change); err != nil {
-			return err
-		}
-	}
-	if !used {
+// CheckReplication checks that the author of the bucket's replication rules is currently allowed to
+// read the given version and to replicate it to the destination bucket. If not, it returns a
+// *replication.Denial. Any other error is temporary. If the rules have no recorded author, every
+// version is allowed.
+func (s *Server) CheckReplication(ctx context.Context, iam *access.Store, b *object.BucketInfo, version *object.Info, destination string) error {
+	r := s.buckets.Rules(b)
+	if r.Author == nil {
 		return nil
 	}
-	return c.s.cfg.Replicas.Begin(c.ctx, c.bucket, existing)
-}
-
-// authorizeTarget checks that both the caller's account and the bucket owner may use a target. The
-// check is needed because rules run with the target's credentials. For replication, destBucket is
-// the destination bucket. For events, it is empty.
-func (c *call) authorizeTarget(targets interface {
-	Permit(ctx context.Context, name, account, destBucket string) error
-}, b *object.BucketInfo, target, destBucket string) error {
-	if err := targets.Permit(c.ctx, target, c.principal.Account.ID, destBucket); err != nil {
-		return err
-	}
-	return targets.Permit(c.ctx, target, c.s.accountID(b.Owner), destBucket)
-}
-
-// authorizeReplicationRule checks that the author of a rule can read the source objects and write
-// to the destination bucket. The destination is evaluated as if it were a local bucket. On AWS, the
-// rule's role needs these permissions and the author needs iam:PassRole.
-//
-// Only sample keys are checked here, in order to report mistakes early. CheckReplication enforces
-// the permissions for each version.
-func (c *call) authorizeReplicationRule(b *object.BucketInfo, r *replication.Rule) error {
-	p := policy.Policies{Identity: c.principal.Policies, Session: c.principal.Session, Bucket: c.s.rulesFor(b).policy}
-	req := policy.Request{Principal: c.principal.Principal, Time: c.s.cfg.Now()}
-	keys := slices.Concat([]string{r.Filter.Prefix + "*"}, policy.DeniedKeyCandidates(&req, &p, b.Name, r.Filter.Prefix), policy.DeniedKeyCandidates(&req, &p, r.Destination.BucketName(), r.Filter.Prefix))
-	for _, key := range keys {
-		if err := c.authorizeReplicationKey(r, key); err != nil {
-			return err
+	return iam.CheckAs(ctx, &r.Author.Caller, func(who *access.Identity) error {
+		if who == nil {
+			return &replication.Denial{Code: replication.ReadDenied,
+				Reason: "the author of the replication rules was deleted or disabled; put the rules again"}
 		}
-	}
-	return nil
-}
-
-func (c *call) authorizeReplicationKey(r *replication.Rule, key string) error {
-	destination := policy.Resource{Bucket: r.Destination.BucketName(), Key: key, BucketOwner: c.principal.Account.ID}
-	err := c.authorizeKeyAction(policy.GetObjectVersion, authz.ScopeKey, key)
-	if err == nil {
-		err = c.authorizeResource(policy.ReplicateObject, destination, nil, false)
-	}
-	if err == nil && (r.DeleteMarkers == replication.On || r.Legacy) {
-		err = c.authorizeResource(policy.ReplicateDelete, destination, nil, false)
-	}
-	return err
-}
-
-// recordKMSPrincipal stores the caller as the principal that replicates SSE-KMS objects. The
-// principal's kms:Decrypt permission is checked for each master key at replication time. The caller
-// is therefore rejected if its permissions cannot be looked up later.
-func (c *call) recordKMSPrincipal(b *object.BucketInfo, change *object.BucketChange) error {
-	if !c.principal.IsSessionIndependent() {
-		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set with a session or access key that has its own policies or tags. Use IAM user credentials.")
-	}
-	conf, err := defaultEncryption(b)
-	if err != nil {
-		return err
-	}
-	sse := bucketSSE(conf)
-	if sse.KeyID, err = c.s.cfg.KMSNames.ParseKeyID(sse.KeyID); err != nil {
-		return err
-	}
-	change.Documents[object.DocumentReplicaBy] = []byte(c.principal.ID)
-	return c.authorizeMasterKey(policy.KMSDecrypt, sse)
-}
-
-// deleteReplication implements DeleteBucketReplication.
-func (c *call) deleteReplication() error {
-	b, err := c.bucketInfo()
-	if err != nil {
-		return err
-	}
-	if _, err := c.s.cfg.Engine.UpdateBucket(c.ctx, c.bucket, object.BucketChange{Documents: map[string][]byte{settingReplication: nil, settingReplicationAuthor: nil}}); err != nil {
-		return err
-	}
-	c.releaseReplicationTargets(b)
-	if strings.Contains(c.header("User-Agent"), "minio-go/") { // minio-go treats the standard 204 as an error
-		c.sendEmpty(http.StatusOK)
+		c := &call{
+			s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{op: "GetObject"},
+			target: target{levelObject, b.Name, version.Key}, cachedBucket: b, principal: who, recordedKeys: r.Author.Request,
+		}
+		c.objectLookup = authz.Lookup{Done: true, Info: *version}
+		read := c.authzRequest()
+		read.Version = cmp.Or(version.VersionID, "null")
+		if s.authorizer.Authorize(ctx, read).Err != nil {
+			return newAuthorDenial(replication.ReadDenied, policy.GetObjectVersion, "this version")
+		}
+		action, code := policy.ReplicateObject, replication.WriteDenied
+		if version.DeleteMarker {
+			action, code = policy.ReplicateDelete, replication.DeleteDenied
+		}
+		replica := policy.Resource{Bucket: destination, Key: version.Key, BucketOwner: who.Account.ID}
+		if c.authorizeResource(action, replica, nil, false) != nil {
+			return newAuthorDenial(code, action, "this key in the destination bucket")
+		}
 		return nil
-	}
-	c.sendEmpty(http.StatusNoContent)
-	return nil
+	})
 }
 
-// releaseReplicationTargets removes the targets that were used only by this bucket's rules. It logs
-// failures instead of returning them, because the rules have already been deleted.
-func (c *call) releaseReplicationTargets(b *object.BucketInfo) {
-	config := c.s.rulesFor(b).replicas
-	if config == nil || c.s.cfg.Replicas == nil {
-		return
+// newAuthorDenial returns the error for a permission that the author of the rules lacks. The error
+// omits the author's name, because anyone who can read the version can see the message.
+func newAuthorDenial(code, action, resource string) error {
+	reason := fmt.Sprintf("the author of the replication rules is not allowed %s on %s", action, resource)
+	return &replication.Denial{Code: code, Reason: reason}
+}
+
+// sendTransferState sends a 200 response in which the given header holds the number of the first
+// missing part, or replicaDone if missing is 0.
+func (r *response) sendTransferState(header string, missing int) {
+	h := newHeaders(r.Header())
+	h.set(header, replicaDone)
+	if missing > 0 {
+		h.set(header, strconv.Itoa(missing))
 	}
-	for i := range config.Rules {
-		if err := c.s.cfg.Replicas.Release(c.ctx, object.ReplicationTarget(b, &config.Rules[i])); err != nil {
-			c.s.cfg.Logger.Warn("cannot remove the target of a deleted replication rule", "bucket", c.bucket, "error", err)
-		}
-	}
+	r.sendEmpty(http.StatusOK)
 }

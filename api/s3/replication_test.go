@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/api/s3/s3err"
 	"holdfast/internal/kind"
 )
 
@@ -30,7 +31,7 @@ func (*fakeReplicas) Permit(_ context.Context, _, account, _ string) error {
 
 func allowOnlyRootAccount(account string) error {
 	if account != rootAccount.ID {
-		return standardError(kind.AccessDenied)
+		return s3err.Standard(kind.AccessDenied)
 	}
 	return nil
 }

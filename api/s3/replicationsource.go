@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/s3err"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
@@ -35,7 +36,7 @@ func (c *call) authenticateSourceCluster() (err error) {
 	}
 	c.sourceCluster, _ = c.identity.Who.(*access.Source)
 	if c.sourceCluster == nil {
-		return standardError(kind.AccessDenied)
+		return s3err.Standard(kind.AccessDenied)
 	}
 	return nil
 }
@@ -50,7 +51,8 @@ var sourceOperations = []string{opListBuckets, "HeadBucket", "GetBucketVersionin
 func (c *call) authorizeSourceCluster() error {
 	describes := c.header(headerReplica) != "" && c.identity.IsHeaderSigned(strings.ToLower(headerReplica))
 	if c.identity.Presigned || !slices.Contains(sourceOperations, c.route.op) || c.route.op == opPutObject && !describes {
-		return c.sourceDeniedError()
+		return kind.New(kind.AccessDenied, "The credentials of replication source %s are valid only for replication requests. These requests must include a signed replica header and must not use a presigned URL.",
+			c.sourceCluster.Name)
 	}
 	if c.route.op == opListBuckets { // the listing is filtered to the source's buckets
 		return nil
@@ -64,10 +66,6 @@ func (c *call) authorizeSourceCluster() error {
 			c.sourceCluster.Name, plaintext.ShellWord(c.sourceCluster.Name, "NAME"), plaintext.ShellWord(c.bucket, "BUCKET"))
 	}
 	return c.rejectIfImporting()
-}
-
-func (c *call) sourceDeniedError() error {
-	return kind.New(kind.AccessDenied, "The credentials of replication source %s are valid only for replication requests. These requests must include a signed replica header and must not use a presigned URL.", c.sourceCluster.Name)
 }
 
 // rejectUserReplica rejects a replica that was sent with a user's access key, which is how release
@@ -99,5 +97,5 @@ func (c *call) isBucketVisible(b *object.BucketInfo) bool {
 	if c.sourceCluster != nil {
 		return c.sourceCluster.CanReplicateTo(b.Name, b.Owner)
 	}
-	return b.Owner == c.principal.Account.Canonical
+	return b.Owner == c.principal.Account.Canonical && c.bucketFilter.Includes(b.Name)
 }

@@ -5,7 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/api/s3/params"
+	"holdfast/bucket/cors"
 	"holdfast/internal/trace"
+	"holdfast/internal/xmlio"
 )
 
 // response wraps an http.ResponseWriter to count bytes and to extend the write deadline while data
@@ -17,10 +20,13 @@ type response struct {
 	lastExtended time.Time // when the deadline was last extended
 	status       int       // 0 until the header is sent
 	out          int64
-	started      bool        // the header was passed to net/http
-	writeErr     error       // set if a write failed because the client disconnected or stalled
-	startedAt    time.Time   // when the header was written
-	span         *trace.Span // nil unless the request is being traced
+	started      bool              // the header was passed to net/http
+	writeErr     error             // set if a write failed because the client disconnected or stalled
+	startedAt    time.Time         // when the header was written
+	span         *trace.Span       // nil unless the request is being traced
+	errorHeaders []params.Override // headers to include in an error response
+	resultSize   *int64            // size of the object that was created or deleted, if the headers do not show it
+	requestID    [1]string         // value of headerRequestID, stored inline to avoid an allocation
 }
 
 // Unwrap returns the underlying writer for http.ResponseController.
@@ -85,5 +91,79 @@ func (r *response) dropObjectHeaders() {
 				delete(h, name)
 			}
 		}
+	}
+}
+
+// headers sets response headers. It stores the values in a shared slice, so that most responses
+// need only one allocation.
+type headers struct {
+	h   http.Header
+	buf []string
+}
+
+func newHeaders(h http.Header) headers { return headers{h: h, buf: make([]string, 0, 16)} }
+
+// set sets a header without canonicalizing its name.
+func (h *headers) set(name, value string) {
+	if len(h.buf) == cap(h.buf) {
+		h.buf = make([]string, 0, 16)
+	}
+	h.buf = append(h.buf, value)
+	n := len(h.buf)
+	h.h[name] = h.buf[n-1 : n : n]
+}
+
+// sendEmpty sends a response without a body.
+func (r *response) sendEmpty(status int) {
+	if status != http.StatusNoContent {
+		r.Header()["Content-Length"] = []string{"0"}
+	}
+	r.WriteHeader(status)
+}
+
+// setVersionHeader sets x-amz-version-id unless id is empty, as it is in unversioned buckets.
+func (r *response) setVersionHeader(id string) {
+	if id != "" {
+		r.Header()["x-amz-version-id"] = []string{id}
+	}
+}
+
+func (r *response) setCORSHeaders(list []cors.Header) {
+	for _, h := range list {
+		r.Header()[h.Name] = []string{h.Value}
+	}
+}
+
+// addErrorHeader adds a header that is sent only if the request fails.
+func (r *response) addErrorHeader(name, value string) {
+	r.errorHeaders = append(r.errorHeaders, params.Override{Header: name, Value: value})
+}
+
+// sendDocument sends an XML document with status 200.
+func (c *call) sendDocument(doc xmlio.Writable) {
+	c.send(http.StatusOK, contentXML, []byte(xmlio.Marshal(doc)))
+}
+
+// sendEncoded sends a document encoded by package s3xml and frees its buffer.
+func (c *call) sendEncoded(status int, x *xmlio.Writer) {
+	defer x.Free()
+	c.send(status, contentXML, x.B)
+}
+
+var contentXML = []string{"application/xml"}
+
+// send sends a complete body. For a HEAD request it sends only the headers. Write errors
+// are ignored, because they mean that the client has disconnected.
+func (c *call) send(status int, contentType []string, body []byte) {
+	h := c.w.Header()
+	h["Content-Type"] = contentType
+	// Omit Content-Length for an audited change, so that the client cannot finish reading the
+	// response before the audit entry is written.
+	if !c.s.cfg.Audit.Enabled() || !c.route.isMutating() {
+		h["Content-Length"] = []string{itoa(int64(len(body)))}
+	}
+	c.w.WriteHeader(status)
+	if c.r.Method != head {
+		_, _ = c.w.Write(body)
 	}
 }

@@ -3,7 +3,9 @@ package s3
 import (
 	"strings"
 
+	"holdfast/api/s3/s3err"
 	"holdfast/internal/kind"
+	"holdfast/object"
 )
 
 // route describes an S3 operation and the requests that match it.
@@ -34,7 +36,7 @@ type router struct {
 
 func newRouter(routes []route) router {
 	rt := router{byMethod: map[string]*[3][]route{}, subresources: [3]map[string]bool{{}, {}, {}}}
-	rt.unknown = &route{op: "Unknown", run: func(*call) error { return standardError(kind.MethodNotAllowed) }}
+	rt.unknown = &route{op: "Unknown", run: func(*call) error { return s3err.Standard(kind.MethodNotAllowed) }}
 	for _, r := range routes {
 		if name, _, _ := strings.Cut(r.query, "="); name != "" && name != "list-type" && name != "partNumber" {
 			rt.subresources[r.level][name] = true
@@ -75,7 +77,7 @@ func (rt router) findIn(list []route, c *call) *route {
 // hasSubresource reports whether the query contains a sub-resource.
 func (rt router) hasSubresource(c *call) bool {
 	for i := range c.query {
-		if rt.subresources[c.level][c.query[i].name] {
+		if rt.subresources[c.level][c.query[i].Name] {
 			return true
 		}
 	}
@@ -96,7 +98,7 @@ func (rt router) allowedMethods(c *call) string {
 }
 
 func (r *route) matches(c *call) bool {
-	if r.query != "" && !c.query.matches(r.query) || r.extraQuery != "" && !c.query.matches(r.extraQuery) {
+	if r.query != "" && !c.query.Matches(r.query) || r.extraQuery != "" && !c.query.Matches(r.extraQuery) {
 		return false
 	}
 	if r.header != "" && len(c.r.Header[r.header]) == 0 {
@@ -105,11 +107,38 @@ func (r *route) matches(c *call) bool {
 	return r.bucket == "" || r.bucket == c.bucket
 }
 
-// matches reports whether the query contains want, given as "name" or "name=value".
-func (q query) matches(want string) bool {
-	if len(q) == 0 {
-		return false
+func (r *route) isCopy() bool { return r.op == "CopyObject" || r.op == "UploadPartCopy" }
+
+// isMutating reports whether the operation modifies state, based on the prefix of its AWS name.
+func (r *route) isMutating() bool {
+	for _, reads := range []string{"Get", "Head", "List", "Select", "Preflight", "Unknown"} {
+		if strings.HasPrefix(r.op, reads) {
+			return false
+		}
 	}
-	name, value, exact := strings.Cut(want, "=")
-	return q.has(name) && (!exact || q.get(name) == value)
+	return true
+}
+
+// creationConditionKey returns the value of s3:ObjectCreationOperation. Policies that require
+// conditional writes use it to exempt the intermediate steps of a multipart upload.
+func (r *route) creationConditionKey() []string {
+	switch r.op {
+	case "CreateMultipartUpload", "UploadPart", "UploadPartCopy":
+		return []string{"false"}
+	case "PutObject", "PostObject", "CopyObject", "CompleteMultipartUpload":
+		return []string{"true"}
+	}
+	return nil
+}
+
+// withBucket adapts a handler that needs the request's bucket. A handler that reads the body must
+// call bucketInfo afterward instead, because the bucket may have changed in the meantime.
+func withBucket(run func(*call, *object.BucketInfo) error) func(*call) error {
+	return func(c *call) error {
+		b, err := c.bucketInfo()
+		if err != nil {
+			return err
+		}
+		return run(c, b)
+	}
 }

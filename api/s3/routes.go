@@ -1,6 +1,12 @@
 package s3
 
-import "net/http"
+import (
+	"net/http"
+
+	"holdfast/api/s3/keyregistry"
+	"holdfast/api/s3/listing"
+	"holdfast/api/s3/params"
+)
 
 const (
 	get     = http.MethodGet
@@ -9,8 +15,6 @@ const (
 	head    = http.MethodHead
 	del     = http.MethodDelete
 	options = http.MethodOptions
-
-	headerCopySource = "X-Amz-Copy-Source"
 
 	opListBuckets  = "ListBuckets"
 	opCreateBucket = "CreateBucket"
@@ -37,120 +41,121 @@ func serviceRoutes() []route {
 
 func bucketRoutes() []route {
 	b := levelBucket
+	getSetting, putSetting, deleteSetting := withBucket((*call).getSetting), (*call).putSetting, withBucket((*call).deleteSetting)
 	return []route{
 		{op: "CreateSession", method: get, level: b, query: "session"},
 		{op: "GetBucketAbac", method: get, level: b, query: "abac"},
-		{op: "GetBucketAccelerateConfiguration", method: get, level: b, query: "accelerate", run: getEmptySetting("AccelerateConfiguration")},
-		{op: "GetBucketAcl", method: get, level: b, query: "acl", run: (*call).getBucketACL},
+		{op: "GetBucketAccelerateConfiguration", method: get, level: b, query: "accelerate", run: getSetting},
+		{op: "GetBucketAcl", method: get, level: b, query: "acl", run: getSetting},
 		{op: "GetBucketAnalyticsConfiguration", method: get, level: b, query: "analytics", extraQuery: "id"},
 		{op: "ListBucketAnalyticsConfigurations", method: get, level: b, query: "analytics"},
-		{op: "GetBucketCors", method: get, level: b, query: "cors", run: getSetting(settingCORS)},
+		{op: "GetBucketCors", method: get, level: b, query: "cors", run: getSetting},
 		{op: "GetBucketDefaultStorageClass", method: get, level: b, query: "default-storage-class"},
-		{op: "GetBucketEncryption", method: get, level: b, query: "encryption", run: getSetting(settingEncryption)},
+		{op: "GetBucketEncryption", method: get, level: b, query: "encryption", run: getSetting},
 		{op: "GetBucketIntelligentTieringConfiguration", method: get, level: b, query: "intelligent-tiering", extraQuery: "id"},
 		{op: "ListBucketIntelligentTieringConfigurations", method: get, level: b, query: "intelligent-tiering"},
 		{op: "GetBucketInventoryConfiguration", method: get, level: b, query: "inventory", extraQuery: "id"},
 		{op: "ListBucketInventoryConfigurations", method: get, level: b, query: "inventory"},
-		{op: "GetBucketLifecycleConfiguration", method: get, level: b, query: "lifecycle", run: (*call).getLifecycle},
-		{op: "GetBucketLocation", method: get, level: b, query: "location", run: (*call).getBucketLocation},
-		{op: "GetBucketLogging", method: get, level: b, query: "logging", run: getSetting(settingLogging)},
+		{op: "GetBucketLifecycleConfiguration", method: get, level: b, query: "lifecycle", run: getSetting},
+		{op: "GetBucketLocation", method: get, level: b, query: "location", run: getSetting},
+		{op: "GetBucketLogging", method: get, level: b, query: "logging", run: getSetting},
 		{op: "GetBucketMetadataConfiguration", method: get, level: b, query: "metadataConfiguration"},
 		{op: "GetBucketMetadataTableConfiguration", method: get, level: b, query: "metadataTable"},
 		{op: "GetBucketMetricsConfiguration", method: get, level: b, query: "metrics", extraQuery: "id"},
 		{op: "ListBucketMetricsConfigurations", method: get, level: b, query: "metrics"},
-		{op: "GetBucketNotificationConfiguration", method: get, level: b, query: "notification", run: getSetting(settingNotification)},
-		{op: "GetBucketOwnershipControls", method: get, level: b, query: "ownershipControls", run: getSetting(settingOwnership)},
-		{op: "GetBucketPolicy", method: get, level: b, query: "policy", run: (*call).getBucketPolicy},
-		{op: "GetBucketPolicyStatus", method: get, level: b, query: "policyStatus", run: (*call).getBucketPolicyStatus},
-		{op: "GetBucketReplication", method: get, level: b, query: "replication", run: getSetting(settingReplication)},
-		{op: "GetBucketRequestPayment", method: get, level: b, query: "requestPayment", run: getSetting(settingPayer)},
-		{op: "GetBucketTagging", method: get, level: b, query: "tagging", run: getSetting(settingTagging)},
-		{op: "GetBucketVersioning", method: get, level: b, query: "versioning", run: getSetting(settingVersioning)},
-		{op: "GetBucketWebsite", method: get, level: b, query: "website", run: (*call).getBucketWebsite},
-		{op: "GetObjectLockConfiguration", method: get, level: b, query: "object-lock", run: getSetting(settingLock)},
-		{op: "GetPublicAccessBlock", method: get, level: b, query: "publicAccessBlock", run: getSetting(settingPublicAccess)},
-		{op: "ListCustomerKeys", method: get, level: b, query: "customer-keys", run: (*call).listCustomerKeys},
-		{op: "ListCustomerKeyUploads", method: get, level: b, query: "customer-key-uploads", run: (*call).listCustomerKeyUploads},
-		{op: "ListCustomerKeyVersions", method: get, level: b, query: "customer-key-versions", run: (*call).listCustomerKeyVersions},
-		{op: "ListMultipartUploads", method: get, level: b, query: "uploads", run: (*call).listUploads},
-		{op: "ListObjectVersions", method: get, level: b, query: "versions", run: (*call).listVersions},
-		{op: "ListObjectsV2", method: get, level: b, query: "list-type=2", run: withRegionHeader((*call).listObjectsV2)},
-		{op: "ListObjects", method: get, level: b, run: withRegionHeader((*call).listObjects)},
+		{op: "GetBucketNotificationConfiguration", method: get, level: b, query: "notification", run: getSetting},
+		{op: "GetBucketOwnershipControls", method: get, level: b, query: "ownershipControls", run: getSetting},
+		{op: "GetBucketPolicy", method: get, level: b, query: "policy", run: getSetting},
+		{op: "GetBucketPolicyStatus", method: get, level: b, query: "policyStatus", run: getSetting},
+		{op: "GetBucketReplication", method: get, level: b, query: "replication", run: getSetting},
+		{op: "GetBucketRequestPayment", method: get, level: b, query: "requestPayment", run: getSetting},
+		{op: "GetBucketTagging", method: get, level: b, query: "tagging", run: getSetting},
+		{op: "GetBucketVersioning", method: get, level: b, query: "versioning", run: getSetting},
+		{op: "GetBucketWebsite", method: get, level: b, query: "website", run: getSetting},
+		{op: "GetObjectLockConfiguration", method: get, level: b, query: "object-lock", run: getSetting},
+		{op: "GetPublicAccessBlock", method: get, level: b, query: "publicAccessBlock", run: getSetting},
+		{op: "ListCustomerKeys", method: get, level: b, query: "customer-keys", run: keyHandler((*keyregistry.Registry).List)},
+		{op: "ListCustomerKeyUploads", method: get, level: b, query: "customer-key-uploads", run: keyHandler((*keyregistry.Registry).ListUploads)},
+		{op: "ListCustomerKeyVersions", method: get, level: b, query: "customer-key-versions", run: keyHandler((*keyregistry.Registry).ListVersions)},
+		{op: "ListMultipartUploads", method: get, level: b, query: "uploads", run: listHandler(listing.Uploads)},
+		{op: "ListObjectVersions", method: get, level: b, query: "versions", run: listHandler(listing.Versions)},
+		{op: "ListObjectsV2", method: get, level: b, query: "list-type=2", run: withRegionHeader(listHandler(listing.ObjectsV2))},
+		{op: "ListObjects", method: get, level: b, run: withRegionHeader(listHandler(listing.Objects))},
 
-		{op: "HeadBucket", method: head, level: b, run: (*call).headBucket},
+		{op: "HeadBucket", method: head, level: b, run: withBucket((*call).headBucket)},
 
 		{op: "PutBucketAbac", method: put, level: b, query: "abac"},
 		{op: "PutBucketAccelerateConfiguration", method: put, level: b, query: "accelerate"},
-		{op: "PutBucketAcl", method: put, level: b, query: "acl", run: (*call).putBucketACL},
+		{op: "PutBucketAcl", method: put, level: b, query: "acl", run: putSetting},
 		{op: "PutBucketAnalyticsConfiguration", method: put, level: b, query: "analytics"},
-		{op: "PutBucketCors", method: put, level: b, query: "cors", run: putSetting(settingCORS)},
+		{op: "PutBucketCors", method: put, level: b, query: "cors", run: putSetting},
 		{op: "PutBucketDefaultStorageClass", method: put, level: b, query: "default-storage-class"},
-		{op: "PutBucketEncryption", method: put, level: b, query: "encryption", run: putSetting(settingEncryption)},
+		{op: "PutBucketEncryption", method: put, level: b, query: "encryption", run: putSetting},
 		{op: "PutBucketIntelligentTieringConfiguration", method: put, level: b, query: "intelligent-tiering"},
 		{op: "PutBucketInventoryConfiguration", method: put, level: b, query: "inventory"},
-		{op: "PutBucketLifecycleConfiguration", method: put, level: b, query: "lifecycle", run: putSetting(settingLifecycle)},
-		{op: "PutBucketLogging", method: put, level: b, query: "logging", run: putSetting(settingLogging)},
+		{op: "PutBucketLifecycleConfiguration", method: put, level: b, query: "lifecycle", run: putSetting},
+		{op: "PutBucketLogging", method: put, level: b, query: "logging", run: putSetting},
 		{op: "UpdateBucketMetadataAnnotationTableConfiguration", method: put, level: b, query: "metadataAnnotationTable"},
 		{op: "UpdateBucketMetadataInventoryTableConfiguration", method: put, level: b, query: "metadataInventoryTable"},
 		{op: "UpdateBucketMetadataJournalTableConfiguration", method: put, level: b, query: "metadataJournalTable"},
 		{op: "PutBucketMetricsConfiguration", method: put, level: b, query: "metrics"},
-		{op: "PutBucketNotificationConfiguration", method: put, level: b, query: "notification", run: putSetting(settingNotification)},
-		{op: "PutBucketOwnershipControls", method: put, level: b, query: "ownershipControls", run: putSetting(settingOwnership)},
-		{op: "PutBucketPolicy", method: put, level: b, query: "policy", run: (*call).putBucketPolicy},
-		{op: "PutBucketReplication", method: put, level: b, query: "replication", run: putSetting(settingReplication)},
-		{op: "PutBucketRequestPayment", method: put, level: b, query: "requestPayment", run: putSetting(settingPayer)},
-		{op: "PutBucketTagging", method: put, level: b, query: "tagging", run: putSetting(settingTagging)},
-		{op: "PutBucketVersioning", method: put, level: b, query: "versioning", run: putSetting(settingVersioning)},
+		{op: "PutBucketNotificationConfiguration", method: put, level: b, query: "notification", run: putSetting},
+		{op: "PutBucketOwnershipControls", method: put, level: b, query: "ownershipControls", run: putSetting},
+		{op: "PutBucketPolicy", method: put, level: b, query: "policy", run: putSetting},
+		{op: "PutBucketReplication", method: put, level: b, query: "replication", run: putSetting},
+		{op: "PutBucketRequestPayment", method: put, level: b, query: "requestPayment", run: putSetting},
+		{op: "PutBucketTagging", method: put, level: b, query: "tagging", run: putSetting},
+		{op: "PutBucketVersioning", method: put, level: b, query: "versioning", run: putSetting},
 		{op: "PutBucketWebsite", method: put, level: b, query: "website"},
-		{op: "PutObjectLockConfiguration", method: put, level: b, query: "object-lock", run: putSetting(settingLock)},
-		{op: "PutPublicAccessBlock", method: put, level: b, query: "publicAccessBlock", run: putSetting(settingPublicAccess)},
+		{op: "PutObjectLockConfiguration", method: put, level: b, query: "object-lock", run: putSetting},
+		{op: "PutPublicAccessBlock", method: put, level: b, query: "publicAccessBlock", run: putSetting},
 		{op: opCreateBucket, method: put, level: b, run: (*call).createBucket},
 
 		{op: "DeleteObjects", method: post, level: b, query: "delete", run: (*call).deleteObjects},
 		{op: "CreateBucketMetadataConfiguration", method: post, level: b, query: "metadataConfiguration"},
 		{op: "CreateBucketMetadataTableConfiguration", method: post, level: b, query: "metadataTable"},
-		{op: "EnforceCustomerKeys", method: post, level: b, query: "enforce-customer-keys", run: (*call).enforceCustomerKeys},
-		{op: "ReactivateCustomerKey", method: post, level: b, query: "reactivate-customer-key", run: (*call).reactivateCustomerKey},
-		{op: "RegisterCustomerKey", method: post, level: b, query: "register-customer-key", run: (*call).registerCustomerKey},
-		{op: "RemoveCustomerKey", method: post, level: b, query: "remove-customer-key", run: (*call).removeCustomerKey},
-		{op: "RetireCustomerKey", method: post, level: b, query: "retire-customer-key", run: (*call).retireCustomerKey},
+		{op: "EnforceCustomerKeys", method: post, level: b, query: "enforce-customer-keys", run: keyHandler((*keyregistry.Registry).Enforce)},
+		{op: "ReactivateCustomerKey", method: post, level: b, query: "reactivate-customer-key", run: keyHandler((*keyregistry.Registry).Reactivate)},
+		{op: "RegisterCustomerKey", method: post, level: b, query: "register-customer-key", run: keyHandler((*keyregistry.Registry).Register)},
+		{op: "RemoveCustomerKey", method: post, level: b, query: "remove-customer-key", run: keyHandler((*keyregistry.Registry).Remove)},
+		{op: "RetireCustomerKey", method: post, level: b, query: "retire-customer-key", run: keyHandler((*keyregistry.Registry).Retire)},
 		{op: "PostObject", method: post, level: b, run: (*call).postObject, form: true},
 
 		{op: "DeleteBucketAnalyticsConfiguration", method: del, level: b, query: "analytics"},
-		{op: "DeleteBucketCors", method: del, level: b, query: "cors", run: deleteSetting(settingCORS)},
-		{op: "DeleteBucketEncryption", method: del, level: b, query: "encryption", run: (*call).deleteBucketEncryption},
+		{op: "DeleteBucketCors", method: del, level: b, query: "cors", run: deleteSetting},
+		{op: "DeleteBucketEncryption", method: del, level: b, query: "encryption", run: deleteSetting},
 		{op: "DeleteBucketIntelligentTieringConfiguration", method: del, level: b, query: "intelligent-tiering"},
 		{op: "DeleteBucketInventoryConfiguration", method: del, level: b, query: "inventory"},
-		{op: "DeleteBucketLifecycle", method: del, level: b, query: "lifecycle", run: deleteSetting(settingLifecycle)},
+		{op: "DeleteBucketLifecycle", method: del, level: b, query: "lifecycle", run: deleteSetting},
 		{op: "DeleteBucketMetadataConfiguration", method: del, level: b, query: "metadataConfiguration"},
 		{op: "DeleteBucketMetadataTableConfiguration", method: del, level: b, query: "metadataTable"},
 		{op: "DeleteBucketMetricsConfiguration", method: del, level: b, query: "metrics"},
-		{op: "DeleteBucketOwnershipControls", method: del, level: b, query: "ownershipControls", run: deleteSetting(settingOwnership)},
-		{op: "DeleteBucketPolicy", method: del, level: b, query: "policy", run: (*call).deleteBucketPolicy},
-		{op: "DeleteBucketReplication", method: del, level: b, query: "replication", run: (*call).deleteReplication},
-		{op: "DeleteBucketTagging", method: del, level: b, query: "tagging", run: deleteSetting(settingTagging)},
+		{op: "DeleteBucketOwnershipControls", method: del, level: b, query: "ownershipControls", run: deleteSetting},
+		{op: "DeleteBucketPolicy", method: del, level: b, query: "policy", run: deleteSetting},
+		{op: "DeleteBucketReplication", method: del, level: b, query: "replication", run: deleteSetting},
+		{op: "DeleteBucketTagging", method: del, level: b, query: "tagging", run: deleteSetting},
 		{op: "DeleteBucketWebsite", method: del, level: b, query: "website"},
-		{op: "DeletePublicAccessBlock", method: del, level: b, query: "publicAccessBlock", run: deleteSetting(settingPublicAccess)},
-		{op: "DeleteBucket", method: del, level: b, run: (*call).deleteBucket},
+		{op: "DeletePublicAccessBlock", method: del, level: b, query: "publicAccessBlock", run: deleteSetting},
+		{op: "DeleteBucket", method: del, level: b, run: withBucket((*call).deleteBucket)},
 	}
 }
 
 func objectRoutes() []route {
 	o := levelObject
 	return []route{
-		{op: "GetObjectAcl", method: get, level: o, query: "acl", run: (*call).getObjectACL},
+		{op: "GetObjectAcl", method: get, level: o, query: "acl", run: withBucket((*call).getObjectACL)},
 		{op: "GetObjectAnnotation", method: get, level: o, query: "annotation", extraQuery: "annotationName"},
 		{op: "ListObjectAnnotations", method: get, level: o, query: "annotation"},
 		{op: "GetObjectAttributes", method: get, level: o, query: "attributes", run: (*call).getObjectAttributes},
-		{op: "GetObjectLegalHold", method: get, level: o, query: "legal-hold", run: (*call).getObjectLegalHold},
-		{op: "GetObjectRetention", method: get, level: o, query: "retention", run: (*call).getObjectRetention},
+		{op: "GetObjectLegalHold", method: get, level: o, query: "legal-hold", run: withBucket((*call).getObjectLegalHold)},
+		{op: "GetObjectRetention", method: get, level: o, query: "retention", run: withBucket((*call).getObjectRetention)},
 		{op: "GetObjectTagging", method: get, level: o, query: "tagging", run: (*call).getObjectTagging},
 		{op: "GetObjectTorrent", method: get, level: o, query: "torrent"},
 		{op: "GetPart", method: get, level: o, query: "part"},
-		{op: "ListParts", method: get, level: o, query: "uploadId", run: (*call).listParts},
-		{op: "GetObject", method: get, level: o, run: (*call).getObject},
+		{op: "ListParts", method: get, level: o, query: "uploadId", run: withBucket((*call).listParts)},
+		{op: "GetObject", method: get, level: o, run: (*call).serveObject},
 
-		{op: "HeadObject", method: head, level: o, run: (*call).headObject},
+		{op: "HeadObject", method: head, level: o, run: (*call).serveObject},
 
 		{op: "PutObjectAcl", method: put, level: o, query: "acl", run: (*call).putObjectACL},
 		{op: "PutObjectAnnotation", method: put, level: o, query: "annotation"},
@@ -159,18 +164,18 @@ func objectRoutes() []route {
 		{op: "RenameObject", method: put, level: o, query: "renameObject"},
 		{op: "PutObjectRetention", method: put, level: o, query: "retention", run: (*call).putObjectRetention},
 		{op: "PutObjectTagging", method: put, level: o, query: "tagging", run: (*call).putObjectTagging},
-		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: headerCopySource, run: (*call).uploadPartCopy},
+		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: params.HeaderCopySource, run: (*call).uploadPartCopy},
 		// A request with partNumber but no uploadId must not be routed to PutObject and overwrite
 		// the key.
-		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: headerCopySource, run: (*call).uploadPartCopy},
+		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: params.HeaderCopySource, run: (*call).uploadPartCopy},
 		{op: "UploadPart", method: put, level: o, query: "uploadId", run: (*call).uploadPart},
 		{op: "UploadPart", method: put, level: o, query: "partNumber", run: (*call).uploadPart},
-		{op: "CopyObject", method: put, level: o, header: headerCopySource, run: (*call).copyObject},
+		{op: "CopyObject", method: put, level: o, header: params.HeaderCopySource, run: (*call).copyObject},
 		{op: opPutObject, method: put, level: o, run: (*call).putObject},
 
 		{op: "RestoreObject", method: post, level: o, query: "restore"},
 		{op: "SelectObjectContent", method: post, level: o, query: "select"},
-		{op: "CreateMultipartUpload", method: post, level: o, query: "uploads", run: (*call).createUpload},
+		{op: "CreateMultipartUpload", method: post, level: o, query: "uploads", run: withBucket((*call).createUpload)},
 		{op: "CompleteMultipartUpload", method: post, level: o, query: "uploadId", run: (*call).completeUpload},
 
 		{op: "DeleteObjectTagging", method: del, level: o, query: "tagging", run: (*call).deleteObjectTagging},

@@ -9,6 +9,8 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"holdfast/api/s3/params"
 )
 
 var update = flag.Bool("update", false, "rewrite the golden files")
@@ -55,7 +57,7 @@ func TestRoutesMatchGoldenFile(t *testing.T) {
 		if c.target, err = parseTarget(r, nil); err != nil {
 			t.Fatal(err)
 		}
-		if c.query, err = parseQuery(nil, r.URL.RawQuery); err != nil {
+		if c.query, err = params.ParseQuery(nil, r.URL.RawQuery); err != nil {
 			t.Fatal(err)
 		}
 		found := rt.find(c)

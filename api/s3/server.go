@@ -5,14 +5,18 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
-	"net/netip"
 	"runtime/debug"
 	"time"
 
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/bucketconfig"
+	"holdfast/api/s3/keyregistry"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/budget"
 	"holdfast/internal/telemetry"
+	"holdfast/internal/trace"
 	"holdfast/object"
 )
 
@@ -23,13 +27,10 @@ type Server struct {
 	verifier       *sigv4.Verifier
 	sourceVerifier *sigv4.Verifier // verifies replication sources; nil if none are allowed
 	authorizer     *authz.Authorizer
-	rules          ruleCache
-	largeBodies    budget.Senders // bodies larger than maxSmallBody or of unknown length
+	buckets        *bucketconfig.Service
+	keys           keyregistry.Registry
 	failures       failureLogLimiter
-	// documents is the memory budget for request bodies that are buffered in full. The senders
-	// field tracks the requests that are still receiving such a body.
-	documents *budget.Budget
-	senders   budget.Senders
+	bodyPool
 }
 
 // New returns a Server for cfg.
@@ -43,9 +44,15 @@ func New(cfg Config) (*Server, error) {
 		authorizer: authz.New(cfg.Logger, cfg.KMSNames, cfg.Now),
 		failures:   failureLogLimiter{counts: map[failureKey]*failureCount{}},
 	}
+	s.buckets = bucketconfig.New(bucketconfig.Config{
+		Store: cfg.Engine, Directory: cfg.Directory, Authorizer: s.authorizer, Targets: cfg.Targets, Replicas: cfg.Replicas, Region: cfg.Region,
+		DefaultOwnership: cfg.DefaultOwnership, KMSNames: cfg.KMSNames, BlockSSEC: cfg.BlockSSEC, Now: cfg.Now, Logger: cfg.Logger,
+	})
+	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, LastMetadataBackup: cfg.LastMetadataBackup}
 	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
 	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now, QueryV2: s.queryV2()})
 	if cfg.Sources != nil {
+		s.keys.Sources = cfg.Sources.Sources
 		s.sourceVerifier = sigv4.New(sigv4.Config{Lookup: cfg.Sources.LookupSource, Regions: []string{cfg.Region}, Now: cfg.Now})
 	}
 	return s, nil
@@ -68,10 +75,12 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // newCall creates the call for a request and sets the headers common to all responses.
 func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 	c := &call{s: s, r: r, start: time.Now(), id: newRequestID(), route: s.router.unknown}
-	c.response = response{ResponseWriter: w, control: http.NewResponseController(w), idle: s.cfg.idleTimeout}
-	c.w, c.requestID[0] = &c.response, c.id
+	c.w = response{ResponseWriter: w, control: http.NewResponseController(w), idle: s.cfg.idleTimeout}
+	c.w.requestID[0], c.body.pool = c.id, &s.bodyPool
 	c.ctx, c.authorizedAt = object.WithPinnedBuckets(telemetry.WithRequestID(r.Context(), c.id)), c.start
-	c.startTrace()
+	if s.cfg.Traces.HasListeners() {
+		c.ctx, c.w.span = trace.Start(c.ctx)
+	}
 	if r.ContentLength == 0 && r.Header["Expect"] != nil && r.ProtoAtLeast(1, 1) {
 		// net/http does not send 100 Continue for an empty body. Without it, boto3 and the AWS CLI
 		// pair later responses on the connection with the wrong requests.
@@ -80,7 +89,7 @@ func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 	if r.Body != nil && r.Body != http.NoBody {
 		// Replace the body in a copy of the request. net/http inspects the original body afterward,
 		// for example to see whether the client is still waiting for 100 Continue.
-		c.body.ReadCloser, c.body.w = r.Body, c.w
+		c.body.ReadCloser, c.body.w = r.Body, &c.w
 		if c.body.large = r.ContentLength < 0 || r.ContentLength > maxSmallBody; c.body.large {
 			s.largeBodies.Add(&c.body)
 		}
@@ -89,7 +98,7 @@ func (s *Server) newCall(w http.ResponseWriter, r *http.Request) *call {
 		c.r.Body = &c.body
 	}
 	h := w.Header()
-	h[headerRequestID] = c.requestID[:]
+	h[headerRequestID] = c.w.requestID[:]
 	h[headerHostID] = hostIDs
 	h[headerNoSniff] = nosniff
 	h[headerServer] = serverName
@@ -129,7 +138,7 @@ func (c *call) serve() error {
 		return err
 	}
 	c.target = t
-	if c.query, err = parseQuery(c.queryBuf[:0], c.r.URL.RawQuery); err != nil {
+	if c.query, err = params.ParseQuery(c.queryBuf[:0], c.r.URL.RawQuery); err != nil {
 		return err
 	}
 	c.moveV2CopySourceToHeader()
@@ -156,7 +165,7 @@ func (c *call) serve() error {
 	if err := c.rejectMinIOExtension(); err != nil {
 		return err
 	}
-	if err := c.copyQueryToHeaders(); err != nil {
+	if err := c.query.CopyToHeaders(c.r.Header, c.r.Method, c.identity.Presigned); err != nil {
 		return err
 	}
 	implemented := c.route.run != nil
@@ -167,7 +176,7 @@ func (c *call) serve() error {
 		return err
 	}
 	if !implemented {
-		return notImplemented(c.route.op)
+		return s3err.NotImplemented(c.route.op)
 	}
 	if err := c.checkHeaders(); err != nil {
 		return err
@@ -183,8 +192,8 @@ func (c *call) serve() error {
 // recovers from panics, so it must be called with defer.
 func (s *Server) finishCall(c *call) {
 	v := recover()
-	c.zeroKeys()
-	c.releaseMemory()
+	c.keys.Zero()
+	c.body.releaseMemory()
 	if c.body.large {
 		s.largeBodies.Remove(&c.body)
 	}
@@ -222,12 +231,4 @@ func (s *Server) logPanic(c *call, panicValue any) error {
 	s.cfg.Logger.LogAttrs(c.ctx, slog.LevelError, "request panicked: this is a bug, please report it with this log line",
 		slog.String("operation", c.route.op), slog.Any("panic", panicValue), slog.String("stack", string(debug.Stack())))
 	return fmt.Errorf("s3: panic: %v", panicValue)
-}
-
-func parseRemoteAddr(remote string) (netip.Addr, bool) {
-	ap, err := netip.ParseAddrPort(remote)
-	if err != nil {
-		return netip.Addr{}, false
-	}
-	return ap.Addr().Unmap(), true
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/api/permissions"
 	"holdfast/api/s3/authz"
+	"holdfast/api/s3/params"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
@@ -29,7 +30,7 @@ type simulation struct {
 // code that authorizes real requests.
 func (s *Server) Simulate(ctx context.Context, request *permissions.Simulation) (*permissions.Outcome, error) {
 	c := &call{
-		s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{}, document: &bodyText{}, principal: request.Caller,
+		s: s, ctx: ctx, r: &http.Request{Method: get, URL: &url.URL{}}, route: &route{}, body: requestBody{document: &bodyText{}}, principal: request.Caller,
 		identity:     sigv4.Identity{Anonymous: request.Caller.Type == policy.Anonymous, Version: sigv4.VersionFour},
 		recordedKeys: map[string][]string{"aws:securetransport": {"true"}, "aws:sourceip": {policy.UnknownAddress}},
 	}
@@ -119,7 +120,7 @@ func (s *simulation) setTarget(action policy.S3Action) (authz.Scope, error) {
 	case !action.OnBucket && !action.OnObject:
 		c.target = target{}
 		return authz.ScopeAccount, nil
-	case !validBucketName(c.bucket):
+	case !params.ValidBucketName(c.bucket):
 		return 0, kind.New(kind.InvalidArgument, "The resource of %s must be BUCKET or BUCKET/KEY, got %.100q.", action.Name, s.Resource)
 	case c.key == "" && !action.OnBucket:
 		return 0, kind.New(kind.InvalidArgument, "%s applies to an object. Specify the resource as %s/KEY.", action.Name, c.bucket)

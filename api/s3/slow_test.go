@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/api/s3/s3err"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/sim"
@@ -258,7 +259,7 @@ func TestDisconnectCancelsContext(t *testing.T) {
 		t.Errorf("the context ended with %v", err)
 	}
 	b.http.Close() // waits for the handler
-	if o := b.metrics.last(); o.code != statusClientClosed {
+	if o := b.metrics.last(); o.code != s3err.StatusClientClosed {
 		t.Errorf("counted as %+v", o)
 	}
 	if strings.Contains(b.log.String(), "level=ERROR") {

@@ -40,7 +40,7 @@ func indexSources(t *testing.T) *sourceIndex {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range append(files, more...) {
+	for _, name := range append(append(files, more...), "../../object/events.go") { // object names two of the settings
 		if strings.HasSuffix(name, "_test.go") {
 			continue
 		}
@@ -86,8 +86,9 @@ func (si *sourceIndex) add(f *ast.File) {
 }
 
 // stringCollector gathers the string literals reachable from a set of roots, in lower case. In a
-// map with constant keys, it follows only the entries whose keys were reached. Otherwise every
-// bucket setting would appear to read the elements of all others.
+// map with constant keys, it follows only the entries whose keys were reached. In the table of
+// bucket settings, it follows only the entry for the route's sub-resource. Otherwise every setting
+// would appear to read the elements of all others.
 type stringCollector struct {
 	x       *sourceIndex
 	seen    map[string]bool
@@ -101,7 +102,7 @@ type tableEntry struct {
 	imports  map[string]string
 }
 
-func (si *sourceIndex) reachableStrings(pkg string, imports map[string]string, roots ...ast.Node) map[string]bool {
+func (si *sourceIndex) reachableStrings(pkg, subresource string, imports map[string]string, roots ...ast.Node) map[string]bool {
 	r := &stringCollector{x: si, seen: map[string]bool{}, strings: map[string]bool{}}
 	for _, n := range roots {
 		r.walk(pkg, imports, n)
@@ -109,7 +110,7 @@ func (si *sourceIndex) reachableStrings(pkg string, imports map[string]string, r
 	for found := true; found; {
 		found = false
 		for i := 0; i < len(r.entries); i++ {
-			if e := r.entries[i]; e.value != nil && r.seen[e.key] {
+			if e := r.entries[i]; e.value != nil && r.follows(e, subresource) {
 				r.entries[i].value, found = nil, true
 				r.walk(e.pkg, e.imports, e.value)
 			}
@@ -117,6 +118,16 @@ func (si *sourceIndex) reachableStrings(pkg string, imports map[string]string, r
 	}
 	return r.strings
 }
+
+func (c *stringCollector) follows(e tableEntry, subresource string) bool {
+	if name, ok := strings.CutPrefix(e.key, "bucketconfig."); ok {
+		return c.x.reachableStrings(e.pkg, "", nil, &ast.Ident{Name: name})[strings.ToLower(subresource)]
+	}
+	return c.seen[e.key]
+}
+
+// fieldPackages maps the fields whose methods are declared in another package to that package.
+var fieldPackages = map[string]string{"buckets": "bucketconfig", "keys": "params", "Keys": "params", "query": "params", "Query": "params"}
 
 func (c *stringCollector) visit(pkg, name string) {
 	full := pkg + "." + name
@@ -140,6 +151,10 @@ func (c *stringCollector) walk(pkg string, imports map[string]string, root ast.N
 		case *ast.SelectorExpr:
 			if x, ok := n.X.(*ast.Ident); ok && imports[x.Name] != "" {
 				c.visit(imports[x.Name], n.Sel.Name)
+				return false
+			}
+			if field, ok := n.X.(*ast.SelectorExpr); ok && fieldPackages[field.Sel.Name] != "" {
+				c.visit(fieldPackages[field.Sel.Name], n.Sel.Name)
 				return false
 			}
 			c.visit(pkg, n.Sel.Name)

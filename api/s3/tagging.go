@@ -4,15 +4,12 @@ import (
 	"net/http"
 	"strings"
 
-	"holdfast/api/s3/authz"
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/tagging"
 	"holdfast/internal/kind"
-	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
-
-const headerTagging = authz.HeaderTagging
 
 // getObjectTagging implements GetObjectTagging. A version without tags yields an empty set.
 func (c *call) getObjectTagging() error {
@@ -24,8 +21,8 @@ func (c *call) getObjectTagging() error {
 	if err != nil {
 		return err
 	}
-	c.setVersionHeader(i.VersionID)
-	c.sendDocument([]byte(xmlio.Marshal(set)))
+	c.w.setVersionHeader(i.VersionID)
+	c.sendDocument(set)
 	return nil
 }
 
@@ -43,7 +40,7 @@ func (c *call) putObjectTagging() error {
 	if err := c.updateObject(object.UpdateRequest{Tags: &tags, EventsFunc: c.eventsFunc(c.key, notification.ObjectTaggingPut, "")}); err != nil {
 		return c.mapDeleteMarkerError(err)
 	}
-	c.sendEmpty(http.StatusOK)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
 }
 
@@ -53,7 +50,7 @@ func (c *call) deleteObjectTagging() error {
 	if err := c.updateObject(object.UpdateRequest{Tags: &none, EventsFunc: c.eventsFunc(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
 		return c.mapDeleteMarkerError(err)
 	}
-	c.sendEmpty(http.StatusNoContent)
+	c.w.sendEmpty(http.StatusNoContent)
 	return nil
 }
 
@@ -66,13 +63,7 @@ func (c *call) mapDeleteMarkerError(err error) error {
 	if i, missing := c.s.cfg.Engine.Stat(c.ctx, c.bucket, c.key, ""); missing == nil || !i.DeleteMarker {
 		return err
 	}
-	return standardError(kind.MethodNotAllowed)
-}
-
-// parseTaggingHeader parses x-amz-tagging and returns the tags in their stored encoding.
-func parseTaggingHeader(h http.Header) (string, error) {
-	set, err := tagging.ParseHeader(firstValue(h[headerTagging]))
-	return set.Header(), err
+	return s3err.Standard(kind.MethodNotAllowed)
 }
 
 // countTags returns the number of tags in a stored tag set.

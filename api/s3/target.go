@@ -1,11 +1,14 @@
 package s3
 
 import (
+	"fmt"
+	"net"
 	"net/http"
-	"net/netip"
 	"strings"
 	"unicode/utf8"
 
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/internal/kind"
 	"holdfast/object"
 )
@@ -31,11 +34,11 @@ type target struct {
 func parseTarget(r *http.Request, domains []string) (target, error) {
 	path := r.URL.Path
 	if path == "" || path[0] != '/' {
-		return target{}, standardError(kind.InvalidURI)
+		return target{}, s3err.Standard(kind.InvalidURI)
 	}
 	path = path[1:]
 	if !utf8.ValidString(path) {
-		return target{}, standardError(kind.InvalidURI)
+		return target{}, s3err.Standard(kind.InvalidURI)
 	}
 	bucket, hosted := bucketFromHost(r.Host, domains)
 	key := path
@@ -57,57 +60,53 @@ func (t target) validate() error {
 	if t.level == levelService {
 		return nil
 	}
-	if !validBucketName(t.bucket) {
-		return standardError(kind.InvalidBucketName)
+	if !params.ValidBucketName(t.bucket) {
+		return s3err.Standard(kind.InvalidBucketName)
 	}
 	if len(t.key) > object.MaxKeyLen {
-		return standardError(kind.KeyTooLong)
+		return s3err.Standard(kind.KeyTooLong)
 	}
 	return nil
 }
 
-// validBucketName reports whether name follows the AWS rules for general purpose buckets ("Bucket
-// naming rules" in the Amazon S3 User Guide). Reserved prefixes and suffixes are checked by
-// isReservedBucketName.
-func validBucketName(name string) bool {
-	if len(name) < 3 || len(name) > 63 {
-		return false
-	}
-	for i := 0; i < len(name); i++ {
-		c := name[i]
-		letter := 'a' <= c && c <= 'z' || '0' <= c && c <= '9'
-		edge := i == 0 || i == len(name)-1
-		switch {
-		case letter:
-		case edge, c != '-' && c != '.':
-			return false
-		case c == '.' && name[i-1] == '.':
-			return false
+// ParseDomains normalizes the base domains for virtual-hosted-style requests into the form that
+// IsVirtualHosted expects. It accepts a leading wildcard, a trailing dot and upper-case letters.
+func ParseDomains(list []string) ([]string, error) {
+	all := make([]string, 0, len(list))
+	for _, given := range list {
+		d := strings.ToLower(strings.TrimSpace(given))
+		d = strings.TrimSuffix(strings.TrimPrefix(strings.TrimPrefix(d, "*"), "."), ".")
+		if d == "" || strings.HasPrefix(d, ".") || strings.ContainsAny(d, "*:/ ") {
+			return nil, fmt.Errorf("domain %q is not a host name; omit the scheme, port and path, as in s3.example.com", given)
 		}
+		all = append(all, d)
 	}
-	return !looksLikeIPv4(name)
+	return all, nil
 }
 
-func looksLikeIPv4(name string) bool {
-	if strings.Count(name, ".") != 3 {
-		return false
-	}
-	_, err := netip.ParseAddr(name)
-	return err == nil || strings.Trim(name, "0123456789.") == ""
+// IsVirtualHosted reports whether host is a subdomain of one of domains. If so, the host contains
+// the bucket name and the whole path is the key.
+func IsVirtualHosted(host string, domains []string) bool {
+	_, hosted := bucketFromHost(host, domains)
+	return hosted
 }
 
-// isReservedBucketName reports whether name has a prefix or suffix that AWS reserves. Such names
-// are rejected for new buckets, so that a bucket can later move to AWS under the same name.
-func isReservedBucketName(name string) bool {
-	for _, p := range []string{"xn--", "sthree-", "amzn-s3-demo-"} {
-		if strings.HasPrefix(name, p) {
-			return true
+// bucketFromHost returns the bucket of a virtual-hosted-style request, which is the part of host
+// before the longest matching domain.
+func bucketFromHost(host string, domains []string) (string, bool) {
+	if len(domains) == 0 {
+		return "", false
+	}
+	if h, _, err := net.SplitHostPort(host); err == nil {
+		host = h
+	}
+	host = strings.TrimSuffix(host, ".") // clients use fully qualified names to avoid DNS search domains
+	bucket, longest := "", 0
+	for _, d := range domains {
+		n := len(host) - len(d)
+		if n >= 0 && len(d) > longest && strings.EqualFold(host[n:], d) && (n == 0 || host[n-1] == '.') {
+			bucket, longest = host[:max(0, n-1)], len(d)
 		}
 	}
-	for _, s := range []string{"-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3", "-an"} {
-		if strings.HasSuffix(name, s) {
-			return true
-		}
-	}
-	return false
+	return strings.ToLower(bucket), bucket != ""
 }

@@ -5,6 +5,8 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"holdfast/api/s3/params"
 )
 
 func TestParseTarget(t *testing.T) {
@@ -111,8 +113,8 @@ func FuzzTarget(f *testing.F) {
 				t.Fatalf("%q was split into %q and %q", u.Path, got.bucket, got.key)
 			}
 		}
-		// Any query that parseQuery accepts must have the same values in net/url.
-		q, err := parseQuery(nil, raw)
+		// Any query that params.ParseQuery accepts must have the same values in net/url.
+		q, err := params.ParseQuery(nil, raw)
 		if err != nil {
 			return
 		}
@@ -121,7 +123,7 @@ func FuzzTarget(f *testing.F) {
 			t.Fatalf("%q is %v, and to net/url %v, %v", raw, q, want, err)
 		}
 		for _, p := range q {
-			if want.Get(p.name) != p.value {
+			if want.Get(p.Name) != p.Value {
 				t.Fatalf("%q is %v, and to net/url %v", raw, q, want)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"strings"
 
+	"holdfast/api/s3/s3err"
 	"holdfast/bucket/encryption"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
@@ -23,39 +24,39 @@ const (
 // key of an SSE-C version. The old and new keys are sent in the same headers as for CopyObject.
 func (c *call) updateObjectEncryption() error {
 	if c.identity.Version == sigv4.VersionTwo {
-		return badRequest("Requests that modify an object encryption configuration require Signature Version 4.")
+		return s3err.BadRequest("Requests that modify an object encryption configuration require Signature Version 4.")
 	}
-	version, err := c.versionID()
+	version, err := c.query.VersionID()
 	if err != nil {
 		return err
 	}
-	if err := c.sseHeaders().CheckAbsent(); err != nil {
+	if err := c.keys.SSEHeaders(c.r.Header).CheckAbsent(); err != nil {
 		return err
 	}
 	body, err := c.readBody(encryption.MaxBytes, c.encryptionChecksumMode())
 	if err != nil {
 		return err
 	}
-	if c.customerSent {
+	if c.keys.CustomerSent {
 		err = c.parseKeyRotation(body)
-	} else if c.sse, err = c.parseNewEncryption(body); err == nil {
-		err = c.authorizeMasterKey(policy.KMSGenerateDataKey, c.sse)
+	} else if c.keys.SSE, err = c.parseNewEncryption(body); err == nil {
+		err = c.authorizeMasterKey(policy.KMSGenerateDataKey, c.keys.SSE)
 	}
 	if err != nil {
 		return err
 	}
 	info, err := c.s.cfg.Engine.Rewrap(c.ctx, object.RewrapRequest{
-		Bucket: c.bucket, Key: c.key, VersionID: version, OldKey: c.sourceCustomer, NewKey: c.customer, SSE: c.sse,
+		Bucket: c.bucket, Key: c.key, VersionID: version, OldKey: c.keys.Source, NewKey: c.keys.Customer, SSE: c.keys.SSE,
 		Authorize: c.authorizeRewrap, Events: c.eventsFunc(c.key, eventEncryption, ""),
 	})
 	if err != nil {
 		c.addDeleteMarkerHeaders(&info)
 		return err
 	}
-	c.setVersionHeader(info.VersionID)
+	c.w.setVersionHeader(info.VersionID)
 	h := newHeaders(c.w.Header())
 	c.setEncryptionHeaders(&h, info.SSE)
-	c.sendEmpty(http.StatusOK)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
 }
 
@@ -79,23 +80,23 @@ func (c *call) authorizeRewrap(info *object.Info) error {
 
 // parseKeyRotation parses the old and the new SSE-C key.
 func (c *call) parseKeyRotation(body string) error {
-	if err := c.parseSourceCustomerKey(); err != nil {
+	if err := c.keys.ParseSource(c.r.Header); err != nil {
 		return err
 	}
-	if err := c.parseCustomerKey(); err != nil {
+	if err := c.keys.ParseCustomer(c.r.Header); err != nil {
 		return err
 	}
 	switch {
 	case body != "":
-		return badRequest("A request that changes an SSE-C key must not have a body. The encryption type of an SSE-C object cannot be changed in place.")
-	case c.customer == nil || c.sourceCustomer == nil:
-		return badRequest("To change an SSE-C key, send the old key in the x-amz-copy-source-server-side-encryption-customer-* headers and the new key in the x-amz-server-side-encryption-customer-* headers.")
+		return s3err.BadRequest("A request that changes an SSE-C key must not have a body. The encryption type of an SSE-C object cannot be changed in place.")
+	case c.keys.Customer == nil || c.keys.Source == nil:
+		return s3err.BadRequest("To change an SSE-C key, send the old key in the x-amz-copy-source-server-side-encryption-customer-* headers and the new key in the x-amz-server-side-encryption-customer-* headers.")
 	}
-	conf, err := c.bucketEncryption()
+	b, err := c.bucketInfo()
 	if err != nil {
 		return err
 	}
-	return c.checkSSECAllowed(conf)
+	return c.s.buckets.CheckSSECAllowed(b)
 }
 
 // parseNewEncryption parses an ObjectEncryption document.

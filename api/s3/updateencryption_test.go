@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/api/s3/params"
 	"holdfast/internal/audit"
 )
 
@@ -30,7 +31,7 @@ func TestUpdateObjectEncryptionRejectsInvalidRequests(t *testing.T) {
 		"only the old key": {"", sourceSSECHeaders(1), "send the old key"},
 		"only the new key": {"", ssecHeaders(2), "send the old key"},
 		"keys and body":    {valid, both, "must not have a body"},
-		"method header":    {valid, []string{headerSSE, "aws:kms"}, "not supported for this operation"},
+		"method header":    {valid, []string{params.HeaderSSE, "aws:kms"}, "not supported for this operation"},
 	} {
 		r := b.do(put, "/docs/key?encryption", c.body, append(c.headers, "Content-Md5", md5Of(c.body))...)
 		if r.StatusCode != 400 || !strings.Contains(r.message(), c.want) {
@@ -76,7 +77,7 @@ func TestAuditEntryDescribesKeyChange(t *testing.T) {
 		"register-customer-key=" + strings.Repeat("ab", 32): `{"name":"","rx"`,
 	} {
 		c := &call{r: httptest.NewRequest(post, "/docs", nil), target: target{level: levelBucket}}
-		c.query, _ = parseQuery(nil, rawQuery)
+		c.query, _ = params.ParseQuery(nil, rawQuery)
 		c.route = rt.find(c)
 		var api audit.API
 		if !strings.Contains(rawQuery, "abab") {

@@ -2,18 +2,20 @@ package s3
 
 import (
 	"net/http"
-	"strings"
+	"strconv"
 
 	"holdfast/api/s3/checksums"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/api/s3/s3xml"
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
-	"holdfast/proto/metapb"
 )
 
 // createUpload implements CreateMultipartUpload.
-func (c *call) createUpload() error {
+func (c *call) createUpload(b *object.BucketInfo) error {
 	req := object.CreateUploadRequest{Bucket: c.bucket, Key: c.key, Initiator: c.ownerID()}
 	var err error
 	if req.Attributes, err = c.parseAttributes(); err != nil {
@@ -22,8 +24,8 @@ func (c *call) createUpload() error {
 	if err = c.parseWriteEncryption(); err != nil {
 		return err
 	}
-	req.Customer, req.SSE = c.customer, c.sse
-	if req.ChecksumAlgorithm, req.ChecksumType, err = c.parseUploadChecksum(); err != nil {
+	req.Customer, req.SSE = c.keys.Customer, c.keys.SSE
+	if req.ChecksumAlgorithm, req.ChecksumType, err = params.UploadChecksum(c.r.Header); err != nil {
 		return err
 	}
 	up, err := c.s.cfg.Engine.CreateUpload(c.ctx, req)
@@ -35,68 +37,16 @@ func (c *call) createUpload() error {
 		h.set("x-amz-checksum-algorithm", a.Name)
 		h.set("x-amz-checksum-type", req.ChecksumType.String())
 	}
-	c.setAbortHeaders(&h, up.Initiated)
-	c.setEncryptionHeaders(&h, c.sse)
+	setAbortHeaders(&h, c.s.buckets.Rules(b).Lifecycle, c.key, up.Initiated)
+	c.setEncryptionHeaders(&h, c.keys.SSE)
 	doc := s3xml.InitiateUpload{Bucket: c.bucket, Key: c.key, UploadID: up.UploadID}
 	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }
 
-// parseUploadChecksum parses the checksum algorithm and type of a multipart upload. As on AWS,
-// CRC64NVME supports only FULL_OBJECT, the other CRCs support both types, and all other algorithms
-// support only COMPOSITE.
-func (c *call) parseUploadChecksum() (metapb.Checksum_Algorithm, metapb.Checksum_Type, error) {
-	name, typeName := c.header(headerChecksumAlgorithm), c.header(headerChecksumType)
-	if name == "" {
-		if typeName != "" {
-			return 0, 0, badRequest("The x-amz-checksum-type header can only be used with the x-amz-checksum-algorithm header.")
-		}
-		return 0, 0, nil
-	}
-	a, err := parseChecksumAlgorithm(name)
-	if err != nil {
-		return 0, 0, err
-	}
-	typ, err := parseChecksumType(typeName)
-	if err != nil {
-		return 0, 0, err
-	}
-	full := a.ID == metapb.Checksum_CRC64NVME
-	switch {
-	case typ == metapb.Checksum_UNSET && full:
-		typ = metapb.Checksum_FULL_OBJECT
-	case typ == metapb.Checksum_UNSET:
-		typ = metapb.Checksum_COMPOSITE
-	case typ == metapb.Checksum_FULL_OBJECT && !a.ID.IsCRC(), typ == metapb.Checksum_COMPOSITE && full:
-		return 0, 0, badRequest("The %s checksum type cannot be used with the %s checksum algorithm.", typ, strings.ToLower(a.Name))
-	}
-	return a.ID, typ, nil
-}
-
-func parseChecksumType(s string) (metapb.Checksum_Type, error) {
-	switch s {
-	case "":
-		return metapb.Checksum_UNSET, nil
-	case "FULL_OBJECT":
-		return metapb.Checksum_FULL_OBJECT, nil
-	case "COMPOSITE":
-		return metapb.Checksum_COMPOSITE, nil
-	}
-	return 0, badRequest("Value for x-amz-checksum-type header is invalid.")
-}
-
-// uploadID returns the uploadId query parameter, which must not be empty.
-func (c *call) uploadID() (string, error) {
-	id := c.query.get("uploadId")
-	if id == "" || len(id) > maxVersionID {
-		return "", badArgument("The upload ID is missing or too long.")
-	}
-	return id, nil
-}
-
 // uploadPart implements UploadPart.
 func (c *call) uploadPart() error {
-	id, number, err := c.parsePartParams()
+	id, number, err := c.query.Part()
 	if err != nil {
 		return err
 	}
@@ -108,7 +58,7 @@ func (c *call) uploadPart() error {
 		return err
 	}
 	res, err := c.s.cfg.Engine.PutPart(c.ctx, object.PartRequest{Bucket: c.bucket, Key: c.key, UploadID: id, Number: number,
-		Body: u.body, Size: u.size, ContentMD5: u.md5, Checksum: u.checksum, Customer: c.customer})
+		Body: u.body, Size: u.size, ContentMD5: u.md5, Checksum: u.checksum, Customer: c.keys.Customer})
 	if err != nil {
 		return err
 	}
@@ -120,22 +70,13 @@ func (c *call) uploadPart() error {
 		}
 	}
 	c.setEncryptionHeaders(&h, res.SSE)
-	c.sendEmpty(http.StatusOK)
+	c.w.sendEmpty(http.StatusOK)
 	return nil
-}
-
-// parsePartParams returns the upload ID and part number from the query.
-func (c *call) parsePartParams() (id string, number int, err error) {
-	if id, err = c.uploadID(); err != nil {
-		return "", 0, err
-	}
-	number, err = s3xml.ParsePartNumber(c.query.get("partNumber"))
-	return id, number, err
 }
 
 // uploadPartCopy implements UploadPartCopy.
 func (c *call) uploadPartCopy() error {
-	id, number, err := c.parsePartParams()
+	id, number, err := c.query.Part()
 	if err != nil {
 		return err
 	}
@@ -147,17 +88,17 @@ func (c *call) uploadPartCopy() error {
 		return err
 	}
 	if v, ok := c.r.Header["X-Amz-Copy-Source-Range"]; ok {
-		if src.Range, err = parseCopyRange(firstValue(v)); err != nil {
-			return kind.WithDetails(err, "ArgumentName", "x-amz-copy-source-range", "ArgumentValue", firstValue(v))
+		if src.Range, err = params.ParseCopyRange(params.First(v)); err != nil {
+			return kind.WithDetails(err, "ArgumentName", "x-amz-copy-source-range", "ArgumentValue", params.First(v))
 		}
 	}
 	var res object.PartInfo
 	return c.respondWithKeepAlive(func(onPreview object.PreviewFunc) (err error) {
 		res, err = c.s.cfg.Engine.CopyPart(c.ctx, object.PartCopyRequest{Source: src, Bucket: c.bucket, Key: c.key, UploadID: id,
-			Number: number, Customer: c.customer, OnPreview: onPreview})
+			Number: number, Customer: c.keys.Customer, OnPreview: onPreview})
 		return err
 	}, func() *xmlio.Writer {
-		c.resultSize = &res.Size
+		c.w.resultSize = &res.Size
 		h := newHeaders(c.w.Header())
 		setSourceVersionHeader(&h, res.SourceVersionID)
 		c.setEncryptionHeaders(&h, res.SSE)
@@ -168,16 +109,54 @@ func (c *call) uploadPartCopy() error {
 
 // abortUpload implements AbortMultipartUpload.
 func (c *call) abortUpload() error {
-	id, err := c.uploadID()
+	id, err := c.query.UploadID()
 	if err != nil {
 		return err
 	}
 	if _, ok := c.r.Header["X-Amz-If-Match-Initiated-Time"]; ok {
-		return notImplemented("Conditional abort of an upload (x-amz-if-match-initiated-time)")
+		return s3err.NotImplemented("Conditional abort of an upload (x-amz-if-match-initiated-time)")
 	}
 	if err := c.s.cfg.Engine.AbortUpload(c.ctx, c.bucket, c.key, id); err != nil {
 		return err
 	}
-	c.sendEmpty(http.StatusNoContent)
+	c.w.sendEmpty(http.StatusNoContent)
+	return nil
+}
+
+// listParts implements ListParts.
+func (c *call) listParts(b *object.BucketInfo) error {
+	id, err := c.query.UploadID()
+	if err != nil {
+		return err
+	}
+	limit, _, err := c.query.PageSize("max-parts", object.MaxListKeys)
+	if err != nil {
+		return err
+	}
+	after := 0
+	if v := c.query.Get("part-number-marker"); v != "" {
+		if after, err = strconv.Atoi(v); err != nil || after < 0 {
+			return s3err.InvalidValue("part-number-marker", v, "Argument part-number-marker must be an integer between 0 and 2147483647")
+		}
+	}
+	if err := c.keys.ParseUpload(c.r.Header); err != nil {
+		return err
+	}
+	page, err := c.s.cfg.Engine.ListParts(c.ctx, object.ListPartsRequest{Bucket: c.bucket, Key: c.key, UploadID: id, After: after,
+		Limit: max(limit, 1), Customer: c.keys.Customer})
+	if err != nil {
+		return err
+	}
+	// the response includes checksums of the plaintext
+	if err := c.authorizeMasterKey(policy.KMSDecrypt, page.SSE); err != nil {
+		return err
+	}
+	if limit == 0 {
+		page.Parts, page.More = nil, false
+	}
+	h := newHeaders(c.w.Header())
+	setAbortHeaders(&h, c.s.buckets.Rules(b).Lifecycle, c.key, page.Initiated)
+	doc := s3xml.ListParts{Bucket: c.bucket, Key: c.key, UploadID: id, Marker: after, MaxParts: limit, Page: page, Owners: c.s.buckets.Owners(b)}
+	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil
 }

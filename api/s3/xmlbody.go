@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"holdfast/api/s3/checksums"
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -59,56 +61,26 @@ func (c *call) readBody(limit int64, mode checksumMode) (string, error) {
 // readBodyOnce is like readBody but does not authorize again, so it is safe to call during
 // authorization. Later calls return the cached result.
 func (c *call) readBodyOnce(limit int64, mode checksumMode) (string, error) {
-	if c.document == nil {
-		c.document = &bodyText{}
-		c.document.text, c.document.err = c.receiveBody(limit, mode)
+	if c.body.document == nil {
+		c.body.document = &bodyText{}
+		c.body.document.text, c.body.document.err = c.receiveBody(limit, mode)
 	}
-	return c.document.text, c.document.err
-}
-
-// reserveMemory waits for memory to buffer a body. While the body is being received, the request
-// may be aborted if it is slow and other requests need the memory.
-func (c *call) reserveMemory(bytes int64) error {
-	if err := c.s.documents.Acquire(c.ctx, bytes); err != nil {
-		return err
-	}
-	c.reservedBytes += bytes
-	c.s.senders.Add(&c.body)
-	return nil
-}
-
-// releaseExcessMemory shrinks the request's memory reservation to the amount needed to hold and
-// parse the received body.
-func (c *call) releaseExcessMemory(body string) {
-	c.s.senders.Remove(&c.body)
-	rest := c.reservedBytes - 2*int64(len(body)) - xmlio.Footprint(body)
-	c.reservedBytes -= rest
-	c.s.documents.Release(rest)
-}
-
-// releaseMemory releases the request's whole reservation. It runs at the end of every request and
-// may also be called earlier.
-func (c *call) releaseMemory() {
-	if c.reservedBytes > 0 {
-		c.s.senders.Remove(&c.body)
-		c.s.documents.Release(c.reservedBytes)
-		c.reservedBytes = 0
-	}
+	return c.body.document.text, c.body.document.err
 }
 
 func (c *call) receiveBody(limit int64, mode checksumMode) (string, error) {
-	md5sum, err := c.contentMD5()
+	md5sum, err := params.ContentMD5(c.r.Header)
 	if err != nil {
 		return "", err
 	}
 	checksum := func(func() map[string]string) *object.Checksum { return nil }
 	if mode != checksumNotForBody {
-		if checksum, err = c.bodyChecksum(); err != nil {
+		if checksum, err = params.BodyChecksum(c.r.Header, c.payload.Trailers); err != nil {
 			return "", err
 		}
 	}
 	if c.payload.DecodedLength > limit {
-		return "", standardError(kind.MalformedXML)
+		return "", s3err.Standard(kind.MalformedXML)
 	}
 	c.body.setTimeLimit(c.s.cfg.documentTime)
 	body, size, trailers, err := c.openBody()
@@ -117,7 +89,7 @@ func (c *call) receiveBody(limit int64, mode checksumMode) (string, error) {
 	}
 	if size > 0 {
 		// twice the size, for the byte slice and its string copy
-		if err := c.reserveMemory(2*size + xmlio.MaxFootprint(size)); err != nil {
+		if err := c.body.reserveMemory(c.ctx, 2*size+xmlio.MaxFootprint(size)); err != nil {
 			return "", err
 		}
 	}
@@ -127,14 +99,14 @@ func (c *call) receiveBody(limit int64, mode checksumMode) (string, error) {
 	}
 	claimed := checksum(trailers)
 	if mode == checksumRequired && md5sum == nil && claimed == nil {
-		return "", badRequest("Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
+		return "", s3err.BadRequest("Missing required header for this request: Content-MD5 OR x-amz-checksum-*")
 	}
 	if err := verifyBody(b, md5sum, claimed); err != nil {
 		return "", err
 	}
 	text := string(b)
 	if size > 0 {
-		c.releaseExcessMemory(text)
+		c.body.releaseExcessMemory(text)
 	}
 	return text, nil
 }

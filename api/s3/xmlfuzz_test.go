@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"net/http/httptest"
 	"testing"
 
 	"holdfast/api/s3/s3xml"
@@ -22,7 +21,7 @@ func FuzzBodies(f *testing.F) {
 		if err != nil {
 			return
 		}
-		_, _, _ = (&call{r: httptest.NewRequest("POST", "/", nil)}).parseDelete(doc)
+		_, _, _ = parseDelete("docs", doc)
 		_, _ = s3xml.ParseParts(doc)
 	})
 }

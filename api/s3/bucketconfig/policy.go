@@ -1,0 +1,162 @@
+package bucketconfig
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+
+	"holdfast/api/s3/params"
+	"holdfast/api/s3/s3err"
+	"holdfast/api/s3/s3xml"
+	"holdfast/identity/policy"
+	"holdfast/internal/kind"
+	"holdfast/internal/xmlio"
+	"holdfast/object"
+)
+
+// headerConfirmSelf makes the bucket policy also apply to the owner's root user. This can lock the
+// root user out permanently, so the header is honored only if the root user sends it.
+const headerConfirmSelf = "X-Amz-Confirm-Remove-Self-Bucket-Access"
+
+// SettingPolicyIDs is the name of the bucket document that stores the JSON encoding of policyIDs.
+// If the document is missing, the policy identifies users and roles by ARN.
+const SettingPolicyIDs = "policy-ids"
+
+// policyIDs maps the ARNs of a policy's principals to their unique IDs.
+type policyIDs struct {
+	// PolicyDigest is the SHA-256 of the policy. It detects stale IDs, because older releases
+	// replace the policy without updating them.
+	PolicyDigest string            `json:"of"`
+	IDs          map[string]string `json:"ids"`
+}
+
+func sha256Hex(doc []byte) string {
+	sum := sha256.Sum256(doc)
+	return hex.EncodeToString(sum[:])
+}
+
+// bucketPolicyRules returns the rules for compiling a bucket policy. Principals that specify no
+// account are assumed to belong to the owner's account. Callers set strict when they compile a new
+// policy.
+func bucketPolicyRules(bucket, account string, strict bool) policy.Rules {
+	return policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: account, Strict: strict}
+}
+
+// storedPrincipalIDs returns the principal IDs stored with the bucket's policy. It returns nil if
+// there are none, or if they were stored for a different policy.
+func storedPrincipalIDs(b *object.BucketInfo) (map[string]string, error) {
+	doc := b.Documents[SettingPolicyIDs]
+	if len(doc) == 0 {
+		return nil, nil
+	}
+	var p policyIDs
+	if err := json.Unmarshal(doc, &p); err != nil || p.PolicyDigest != sha256Hex(b.Documents[SettingPolicy]) {
+		return nil, err
+	}
+	return p.IDs, nil
+}
+
+// maxVerbatimPolicy is the maximum size in bytes of a policy that is stored with its white space
+// intact. Some programs compare the returned policy with the text they sent. Longer policies are
+// compacted, because every node keeps all policies in memory. AWS always compacts policies.
+const maxVerbatimPolicy = 2 * policy.MaxBucket
+
+// maxPolicyBody is the maximum size of a PutBucketPolicy body in bytes. It allows for UTF-16, which
+// uses two bytes per character.
+const maxPolicyBody = 2 * policy.MaxRaw
+
+// toMalformedPolicyError converts a validation error from package policy to kind.MalformedPolicy.
+func toMalformedPolicyError(err error) error {
+	if e, ok := policy.AsError(err); ok {
+		return kind.New(kind.MalformedPolicy, "%s", e.ClientMessage())
+	}
+	return err
+}
+
+// getPolicy returns the stored policy with the current names of its principals. If a
+// lookup fails, it returns the policy unchanged.
+func (s *Service) getPolicy(ctx context.Context, r *Request) ([]byte, error) {
+	b := r.Bucket
+	doc, err := r.stored(nil, kind.NoBucketPolicy)
+	if err != nil {
+		return nil, err
+	}
+	rules := bucketPolicyRules(b.Name, s.AccountID(b.Owner), false)
+	if rules.IDs, err = storedPrincipalIDs(b); err != nil || len(rules.IDs) == 0 {
+		return doc, nil
+	}
+	shown := policy.WithCurrentNames(string(doc), rules, func(id string) (string, bool) {
+		name, known, failed := s.cfg.Directory.PrincipalName(ctx, id)
+		err = errors.Join(err, failed)
+		return name, known
+	})
+	if err != nil {
+		return doc, nil
+	}
+	return []byte(shown), nil
+}
+
+// onPutPolicy implements PutBucketPolicy.
+func (s *Service) onPutPolicy(ctx context.Context, r *Request, _ xmlio.Writable, change *object.BucketChange) error {
+	text, err := policy.DecodeText([]byte(r.Body), policy.Bucket)
+	if err != nil {
+		return toMalformedPolicyError(err)
+	}
+	p, err := policy.Compile(text, bucketPolicyRules(r.Bucket.Name, s.AccountID(r.Bucket.Owner), true))
+	if err != nil {
+		return toMalformedPolicyError(err)
+	}
+	if len(text) > maxVerbatimPolicy {
+		text = policy.Compact(text)
+	}
+	ids, err := s.resolvePrincipalIDs(ctx, p, text)
+	if err != nil {
+		return toMalformedPolicyError(err)
+	}
+	if err := s.Rules(r.Bucket).Block.CheckPolicy(p.IsPublic()); err != nil {
+		return err
+	}
+	change.Documents = map[string][]byte{SettingPolicy: text, SettingPolicyIDs: ids, settingPolicyBindsRoot: nil}
+	if params.IsTrue(r.Header, headerConfirmSelf) && r.Principal.IsRoot() {
+		change.Documents[settingPolicyBindsRoot] = []byte("true")
+	}
+	return nil
+}
+
+// resolvePrincipalIDs looks up the principals of a new policy and returns their IDs as a
+// JSON-encoded policyIDs value. It rejects unknown principals for two reasons: a Deny statement for
+// them would never match, and a user created later with the same name must not inherit their
+// permissions.
+func (s *Service) resolvePrincipalIDs(ctx context.Context, p *policy.Policy, text []byte) ([]byte, error) {
+	ids := map[string]string{}
+	for _, who := range p.Principals() {
+		id, known, err := s.cfg.Directory.PrincipalID(ctx, who)
+		switch {
+		case err != nil:
+			return nil, err
+		case !known:
+			return nil, policy.UnknownPrincipalError(policy.Bucket, who)
+		case id != "":
+			ids[who.Name] = id
+		}
+	}
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	return json.Marshal(policyIDs{sha256Hex(text), ids})
+}
+
+// getPolicyStatus reports whether the bucket's policy or ACL makes it public. As on AWS, a
+// bucket without a policy has no status. The exception is a bucket with a public ACL, which must
+// not appear to be private.
+func (s *Service) getPolicyStatus(_ context.Context, req *Request) ([]byte, error) {
+	r := s.Rules(req.Bucket)
+	publicByACL := r.ACLsEnabled() && r.ACL.IsPublic() && !r.Block.IgnorePublicACLs
+	if r.Policy == nil && !publicByACL {
+		return nil, s3err.Standard(kind.NoBucketPolicy)
+	}
+	doc := s3xml.PolicyStatus{Public: publicByACL || r.Policy != nil && r.Policy.IsPublic() && !r.Block.RestrictPublicBuckets}
+	return doc.Encode().B, nil
+}
