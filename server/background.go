@@ -7,24 +7,29 @@ import (
 
 	"google.golang.org/grpc"
 
+	rules "holdfast/bucket/lifecycle"
 	"holdfast/cluster"
 	"holdfast/cluster/jobs"
+	"holdfast/cluster/lifecycle"
+	"holdfast/cluster/metabackup"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
+	"holdfast/internal/release"
+	"holdfast/internal/telemetry"
 )
 
 // backgroundStopTimeout is how long shutdown waits for each background component. The limit is
 // needed because a system call on a hung disk never returns.
 const backgroundStopTimeout = 5 * time.Second
 
-// startBackground runs each job in its own goroutine. The stop function cancels the jobs and waits
+// startBackground runs each loop in its own goroutine. The stop function cancels the loops and waits
 // for them to return.
-func startBackground(jobs ...func(context.Context)) (stop func()) {
+func startBackground(loops ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var all sync.WaitGroup
-	for _, f := range jobs {
+	for _, f := range loops {
 		all.Go(func() { f(ctx) })
 	}
 	return func() {
@@ -40,19 +45,21 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		return err
 	}
 	c := s.core
-	groupMembers := func(ctx context.Context) map[uint32][]id.Drive {
-		return shardmove.MembersByGroup(c.storage.host.Status(ctx).Groups)
-	} // a standalone server leads all groups
+	host := c.storage.host
+	groupMembers := func(ctx context.Context) map[uint32][]id.Drive { // a standalone server leads all groups
+		return shardmove.MembersByGroup(host.Status(ctx).Groups)
+	}
 	reading := func(_ context.Context, data []id.Data) ([]id.Data, error) { return s.filterInUse(data), nil }
 	var dial func(address string) grpc.ClientConnInterface
 	if s.network != nil {
 		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
-		dial = func(address string) grpc.ClientConnInterface { return s.network.pool.Conn(address) }
+		dial = s.dialPeer
 	}
 	r, err := repair.New(repair.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Placer: c.placer, Groups: c.storage.host, ScrubDrive: c.storage.opener.VerifyAndRepair,
-		Layout: s.directory, Now: s.cfg.Now, LocalDrives: c.storage.routes.All, RepairAfter: s.cfg.Network.RepairAfter, Dial: dial,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, ActiveReads: reading, ScrubInterval: s.cfg.ScrubInterval, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect, Logger: s.cfg.Logger,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, LocalDrives: c.storage.routes.All, Placer: c.placer, Layout: s.directory,
+		Groups: host, Dial: dial, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading,
+		ScrubInterval: s.cfg.ScrubInterval, ScrubDrive: c.storage.opener.VerifyAndRepair, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect,
 	})
 	if err != nil {
 		return err
@@ -61,8 +68,8 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		s.network.repairs.Attach(r)
 	}
 	b, err := rebalance.New(rebalance.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: c.storage.host, SetRole: c.storage.host.SetRole, Members: groupMembers,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: c.storage.host.StandbyLag, LeaderState: c.storage.host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: host, SetRole: host.SetRole, Members: groupMembers,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, LeaderState: host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
@@ -73,12 +80,61 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	}
 	s.mu.Lock()
 	c.repair, c.rebalance, c.lifecycle = r, b, l
-	s.jobs = jobs.New(c.storage.host, s.cfg.Logger)
+	s.jobs = jobs.New(host, s.cfg.Logger)
 	s.mu.Unlock()
-	extraJobs = append(extraJobs, r.Run, b.Run, members.KeepRegistered)
+	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, b.Run, members.KeepRegistered)
 	if l != nil {
-		extraJobs = append(extraJobs, l.Run)
+		extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, l.Job()) })
 	}
 	s.onShutdown(stageMaintenance, startBackground(extraJobs...))
 	return nil
+}
+
+// dialPeer returns a connection to another node. It must not be called on a standalone server.
+func (s *server) dialPeer(address string) grpc.ClientConnInterface {
+	return s.network.pool.Conn(address)
+}
+
+// newLifecycleRunner creates the runner that applies lifecycle rules. The runner handles only the
+// groups for which this node is the leader. newLifecycleRunner returns nil if lifecycle rules are
+// disabled.
+func (s *server) newLifecycleRunner(c *core) (*lifecycle.Runner, error) {
+	if s.cfg.LifecycleInterval < 0 {
+		return nil, nil
+	}
+	if day := s.cfg.LifecycleDay; day != 0 && day != rules.Day {
+		s.cfg.Logger.Warn("--lifecycle-debug-interval is for tests only: lifecycle rules will delete objects early", "day", day.String())
+	}
+	return lifecycle.New(lifecycle.Config{
+		Metadata: c.meta, Groups: c.storage.host, Clocks: s.directory.Clocks,
+		Level:    func() release.Level { return s.directory.View().Level },
+		Interval: s.cfg.LifecycleInterval, Day: s.cfg.LifecycleDay, Audit: s.audit, Logger: s.cfg.Logger,
+	})
+}
+
+func (s *server) lifecycleStats() telemetry.Lifecycle {
+	c := s.currentCore()
+	if c == nil || !s.isEngineRunning() || c.lifecycle == nil {
+		return telemetry.Lifecycle{}
+	}
+	return telemetry.Lifecycle(c.lifecycle.Stats())
+}
+
+// initMetadataBackups creates the job that backs up the metadata. A front node does not run the
+// job, and uses it only to forward requests.
+func (s *server) initMetadataBackups() (err error) {
+	st := s.core.storage
+	s.backups, err = metabackup.New(metabackup.Config{
+		Groups: st.host, View: s.directory.View, Off: s.cfg.NoMetadataBackup, Now: time.Now, Logger: s.cfg.Logger,
+		Dial: s.dialPeer,
+		Drive: func(driveID id.Drive) (metabackup.Drive, bool) {
+			d, _ := st.routes.Drive(driveID)
+			local, ok := d.(metabackup.Drive)
+			return local, ok
+		},
+	})
+	if err == nil && s.network != nil {
+		s.network.backups.Attach(s.backups)
+	}
+	return err
 }

@@ -60,7 +60,7 @@ type replicationService struct {
 // bucket.
 func (s *server) newReplicationService(engine *object.Engine, eventTargets *targets.Targets) (*replicationService, error) {
 	c := s.core
-	r, err := replicator.NewScanner(replicator.ScannerConfig{Store: engine, Metadata: c.meta, Groups: c.storage.host, Targets: eventTargets, Logger: s.cfg.Logger})
+	r, err := replicator.NewScanner(replicator.ScannerConfig{Store: engine, Metadata: c.meta, Targets: eventTargets})
 	if err != nil {
 		return nil, err
 	}
@@ -103,7 +103,8 @@ func (s *server) eventStats() map[string]telemetry.Events {
 				out[target] = telemetry.Events{Refused: d.targets.FailureCount(target)}
 			}
 			for target, n := range d.runner.Stats() {
-				out[target] = telemetry.Events{Delivered: n.Delivered, Failed: n.Failed, Dropped: n.Dropped, Backlog: n.Backlog, Behind: n.Behind, Refused: out[target].Refused}
+				out[target] = telemetry.Events{Delivered: n.Delivered, Failed: n.Failed, Dropped: n.Dropped,
+					Backlog: n.Backlog, Behind: n.Behind, Refused: out[target].Refused}
 			}
 			if d.scanner != nil {
 				for target, lag := range d.scanner.Lags() {

@@ -24,7 +24,7 @@ const (
 // newGrowthRecorder creates the recorder that tracks the cluster's usage over time.
 func (s *server) newGrowthRecorder(engine *object.Engine, operator *operations.Operator) (*growth.Recorder, error) {
 	return growth.New(growth.Config{
-		Metadata: s.core.meta, Groups: s.core.storage.host, Now: time.Now, Logger: s.cfg.Logger,
+		Metadata: s.core.meta, Now: time.Now,
 		BucketUsage: func(ctx context.Context) (all []growth.Bucket, err error) {
 			err = admin.ForEachUsage(ctx, engine, func(u *admin.OwnedUsage) {
 				all = append(all, growth.Bucket{Name: u.Name, Objects: u.Objects, Versions: u.Versions, Bytes: u.Bytes, UploadBytes: u.UploadBytes})

@@ -150,7 +150,8 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	}
 	s.cancelStartup.Store(nil)
 	info.Drives, info.Scheme = len(s.core.storage.routes.All()), s.directory.View().Scheme
-	info.Engine, info.Operator, info.Reviver, info.Lost, info.Permissions = s.engine.Load(), s.operator, s.reviver, lostObjects{s}, s.frontend.routePermissions()
+	info.Engine, info.Operator, info.Reviver = s.engine.Load(), s.operator, s.reviver
+	info.Lost, info.Permissions = lostObjects{s}, s.frontend.routePermissions()
 	facts := []any{"address", info.Address, "drives", info.Drives, "scheme", info.Scheme.String(), "version", cfg.Version}
 	if info.CA != "" {
 		facts = append(facts, "ca", info.CA)
@@ -174,21 +175,24 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 // drives are being opened.
 func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	if s.metrics, err = telemetry.New(telemetry.Config{
-		Version: s.cfg.Version, Logger: s.cfg.Logger, Drives: s.driveStats, Groups: s.groupStats, Repair: s.repairStats, Lifecycle: s.lifecycleStats, Events: s.eventStats, Buckets: s.bucketStats,
+		Version: s.cfg.Version, Logger: s.cfg.Logger, Drives: s.driveStats, Groups: s.groupStats,
+		Repair: s.repairStats, Lifecycle: s.lifecycleStats, Events: s.eventStats, Buckets: s.bucketStats,
 	}); err != nil {
 		return nil, Ready{}, err
 	}
 	if _, err := s.selectCertificate(); err != nil {
 		return nil, Ready{}, err
 	}
-	if err := s.metrics.RegisterGauge("holdfast_certificate_expiry_timestamp_seconds", "Unix time at which the client-facing TLS certificate expires.", s.certificateExpiry); err != nil {
+	if err := s.metrics.RegisterGauge("holdfast_certificate_expiry_timestamp_seconds",
+		"Unix time at which the client-facing TLS certificate expires.", s.certificateExpiry); err != nil {
 		return nil, Ready{}, err
 	}
 	l, all, err := s.openClientPorts()
 	if err != nil {
 		return nil, Ready{}, err
 	}
-	s.frontend = &frontend{domains: s.cfg.Domains, operations: &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}}
+	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}
+	s.frontend = &frontend{domains: s.cfg.Domains, operations: ops}
 	s.http = newHTTPServer(s.frontend, s.cfg.Logger)
 	s.http.ConnState = l.ConnState
 	s.address = l.Addr().String()
@@ -217,7 +221,8 @@ func (s *server) initCore(c *core, host client.Host) (err error) {
 		return errors.Join(err, st.close())
 	}
 	s.cfg.keys.Attach(c.meta)
-	config := fanout.Config{Drives: c.drives, Logger: s.cfg.Logger, OnDamage: s.reportCorruptShard, BroadcastInvalidation: s.broadcastRebuilt, OnMemoryPressure: s.abortSlowUploads, BufferLimit: s.cfg.shardBufferBytes}
+	config := fanout.Config{Drives: c.drives, Logger: s.cfg.Logger, OnDamage: s.reportCorruptShard,
+		BroadcastInvalidation: s.broadcastRebuilt, OnMemoryPressure: s.abortSlowUploads, BufferLimit: s.cfg.shardBufferBytes}
 	if s.network != nil {
 		config.IsLocal = func(d id.Drive) bool {
 			_, here := st.routes.Drive(d)
@@ -344,8 +349,8 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys, Now: s.cfg.Now, Logger: s.cfg.Logger,
-		BindingKey: bindingKey, Level: func() release.Level { return s.directory.View().Level }}
+	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys,
+		Now: s.cfg.Now, Logger: s.cfg.Logger, BindingKey: bindingKey, Level: func() release.Level { return s.directory.View().Level }}
 	if s.network != nil {
 		config.BucketChanged = s.network.broadcaster.BucketChanged
 	}
@@ -396,22 +401,32 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	loops := append([]func(context.Context){imports.RunFetchWorkers, deliver}, s.auditShippingJobs(receivers)...)
 	if len(s.cfg.Data) > 0 {
 		operator.FinishDueUpgrade(ctx)
-		loops = append(loops, operator.AutoFinishUpgrades, growthRecorder.Run, s.backups.Run, imports.Run, replication.Run, s.registerLateDrives, s.core.storage.watchQuarantine, s.watchLostShards)
+		runJobs := func(ctx context.Context) {
+			s.jobs.Run(ctx, growthRecorder.Job(), s.backups.Job(), imports.Job(), replication.Job())
+		}
+		loops = append(loops, runJobs, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
 		loops = append(loops, s.newBootstrap(engine, api, accessStore).Run)
 	}
 	s.onShutdown(stageJobs, startBackground(loops...))
 	operators, err := admin.New(admin.Config{
-		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore, Region: s.cfg.Region, Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator, Growth: growthRecorder, Backups: s.backups, Accounts: accessStore, Buckets: engine, ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore, Region: s.cfg.Region,
+		Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator,
+		Growth: growthRecorder, Backups: s.backups, Accounts: accessStore, Buckets: engine,
+		ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)
-		}, MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication, Sources: accessStore, Diagnostics: s.diagnostics,
-		IsSecure: func(r *http.Request) bool { _, secure := api.Client(r); return secure }, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,
+		},
+		MasterKeys: masters, Secrets: operator, Tokens: accessStore, Imports: imports, Targets: receivers, Replication: replication,
+		Sources: accessStore, Diagnostics: s.diagnostics,
+		IsSecure:       func(r *http.Request) bool { _, secure := api.Client(r); return secure },
+		CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	identities, err := iam.New(iam.Config{Store: accessStore, Simulator: api, ClientInfo: api.Client, CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger})
+	identities, err := iam.New(iam.Config{Store: accessStore, Simulator: api, ClientInfo: api.Client,
+		CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}

@@ -8,14 +8,12 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"slices"
 	"sync/atomic"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/internal/kind"
-	"holdfast/internal/wait"
-	"holdfast/meta"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
 )
@@ -34,6 +32,8 @@ const (
 	// sample.
 	sampleInterval = 10 * time.Minute
 	idleFactor     = 100
+	// startDelay is the time that a new leader waits before its first sample.
+	startDelay = 10 * time.Second
 	// sampleTimeout is the timeout for one sample.
 	sampleTimeout = 10 * time.Minute
 )
@@ -65,14 +65,11 @@ type Day struct {
 // Config configures a Recorder. All fields are required.
 type Config struct {
 	Metadata documents.Group
-	// Groups reports whether this node is the leader of a group.
-	Groups interface{ IsLeader(group uint32) bool }
 	// BucketUsage returns the usage of all buckets.
 	BucketUsage func(context.Context) ([]Bucket, error)
 	// Capacity returns the current capacity of the cluster.
 	Capacity func(context.Context) (Capacity, error)
 	Now      func() time.Time
-	Logger   *slog.Logger
 }
 
 // Recorder samples usage and stores the daily history.
@@ -84,7 +81,7 @@ type Recorder struct {
 
 // New returns a Recorder.
 func New(cfg Config) (*Recorder, error) {
-	if err := kind.Require("growth", cfg, "Metadata", "Groups", "BucketUsage", "Capacity", "Now", "Logger"); err != nil {
+	if err := kind.Require("growth", cfg, "Metadata", "BucketUsage", "Capacity", "Now"); err != nil {
 		return nil, err
 	}
 	return &Recorder{cfg: cfg}, nil
@@ -99,27 +96,23 @@ func (r *Recorder) Buckets() []Bucket {
 	return nil
 }
 
-// Run samples usage periodically until ctx is done.
-func (r *Recorder) Run(ctx context.Context) {
-	for due := r.cfg.Now(); wait.Sleep(ctx, wait.NextTick(10*time.Second)) == nil; {
-		if !r.cfg.Groups.IsLeader(meta.SystemGroup) {
-			r.latest.Store(nil)
-			due = r.cfg.Now()
-			continue
-		}
-		began := r.cfg.Now()
-		if began.Before(due) {
-			continue
-		}
-		rest := sampleInterval
-		if err := r.sample(ctx); err == nil {
-			rest = max(rest, idleFactor*r.cfg.Now().Sub(began))
-		} else if ctx.Err() == nil {
-			r.latest.Store(nil)
-			r.cfg.Logger.Debug("cannot compute bucket usage", "error", err)
-		}
-		due = r.cfg.Now().Add(rest)
+// Job returns the job that samples the usage periodically.
+func (r *Recorder) Job() jobs.Job {
+	task := jobs.Task{Step: r.step, Delay: startDelay, Stop: func() { r.latest.Store(nil) }}
+	return jobs.Job{
+		Name: "growth", Unit: "bucket", Scope: jobs.SystemGroup, Interval: sampleInterval,
+		Start: func(uint32) jobs.Task { return task },
 	}
+}
+
+func (r *Recorder) step(ctx context.Context) error {
+	began := r.cfg.Now()
+	if err := r.sample(ctx); err != nil {
+		r.latest.Store(nil)
+		return err
+	}
+	jobs.RunAgainIn(ctx, max(sampleInterval, idleFactor*r.cfg.Now().Sub(began)))
+	return nil
 }
 
 // sample measures the current usage, and stores it if today has no record yet.
@@ -132,6 +125,7 @@ func (r *Recorder) sample(ctx context.Context) error {
 	}
 	slices.SortFunc(all, func(a, b Bucket) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Name, b.Name)) })
 	r.latest.Store(&all)
+	jobs.Advance(ctx, len(all))
 	at := r.cfg.Now().UTC()
 	name := at.Format(time.DateOnly)
 	if name == r.lastRecordedDay {

@@ -4,22 +4,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"testing"
 	"time"
 
 	"holdfast/internal/testsupport/metatest"
 )
 
-type leader bool
-
-func (l leader) IsLeader(uint32) bool { return bool(l) }
-
 func TestDailyRecordingAndRetention(t *testing.T) {
 	groups, now, buckets := metatest.New(1), time.Date(2026, 11, 1, 23, 50, 0, 0, time.UTC), []Bucket{{"small", 1, 1, 10, 0}, {"large", 2, 3, 100, 0}}
 	recorder := func() *Recorder {
 		r, err := New(Config{
-			Metadata: groups, Groups: leader(true), Now: func() time.Time { return now }, Logger: slog.New(slog.DiscardHandler),
+			Metadata: groups, Now: func() time.Time { return now },
 			BucketUsage: func(context.Context) ([]Bucket, error) { return append([]Bucket(nil), buckets...), nil },
 			Capacity:    func(context.Context) (Capacity, error) { return Capacity{Usable: 1000, Free: 900}, nil },
 		})
@@ -114,7 +109,7 @@ func TestRatePredictsFullDate(t *testing.T) {
 func TestFailedSampleRecordsNothing(t *testing.T) {
 	groups := metatest.New(1)
 	r, err := New(Config{
-		Metadata: groups, Groups: leader(true), Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+		Metadata: groups, Now: time.Now,
 		BucketUsage: func(context.Context) ([]Bucket, error) { return nil, errors.New("a group has no leader") },
 		Capacity:    func(context.Context) (Capacity, error) { return Capacity{}, nil },
 	})

@@ -2,8 +2,9 @@
 //
 // A job consists of tasks: one per node, or one for each group that the node leads. The Runner
 // starts and cancels the tasks as leadership changes, and calls the step function of each task
-// repeatedly, with a backoff after errors. Leadership is polled, so two nodes can briefly run a
-// task for the same group. A step that deletes data must not rely on being the only one.
+// repeatedly, with a backoff after errors. Leadership is checked before each step and once per
+// second, so two nodes can briefly run a step for the same group. A step that deletes data must not
+// rely on being the only one.
 //
 // The context of a step identifies its task. The step passes the context to the functions of this
 // package to report progress and to limit its rate. With any other context, these functions record
@@ -141,28 +142,36 @@ func (r *Runner) Run(ctx context.Context, jobs ...Job) {
 	running.Wait()
 }
 
+// followLeadership starts and cancels the tasks of a job until ctx is done.
 func (r *Runner) followLeadership(ctx context.Context, j *job) {
+	var first, last uint32 = meta.SystemGroup, meta.SystemGroup
+	if j.Scope == ObjectGroups {
+		first, last = first+1, r.groups.Groups()
+	}
+	leads := func(group uint32) bool { return j.Scope == Node || r.groups.IsLeader(group) }
+	start := func(group uint32) Task {
+		t := j.Start(group)
+		step := t.Step
+		t.Step = func(ctx context.Context) error {
+			if !leads(group) {
+				return ErrDone
+			}
+			return step(ctx)
+		}
+		return t
+	}
 	root := &task{job: j}
 	defer root.running.Wait()
-	for {
-		supervise(ctx, root, r.groupsFor(j.Scope), j.Start)
-		if wait.Sleep(ctx, wait.NextTick(min(j.Interval, pollInterval))) != nil {
-			return
+	for ctx.Err() == nil {
+		var led []uint32
+		for g := first; g <= last; g++ {
+			if leads(g) {
+				led = append(led, g)
+			}
 		}
+		supervise(ctx, root, led, start)
+		_ = wait.Sleep(ctx, wait.NextTick(min(j.Interval, pollInterval)))
 	}
-}
-
-// groupsFor returns the groups for which this node runs the tasks of a scope.
-func (r *Runner) groupsFor(scope Scope) (groups []uint32) {
-	if scope == Node || scope == SystemGroup && r.groups.IsLeader(meta.SystemGroup) {
-		return []uint32{meta.SystemGroup}
-	}
-	for g := meta.SystemGroup + 1; scope == ObjectGroups && g <= r.groups.Groups(); g++ {
-		if r.groups.IsLeader(g) {
-			groups = append(groups, g)
-		}
-	}
-	return groups
 }
 
 // Statuses returns the status of each job on this node, sorted by name.

@@ -94,6 +94,23 @@ func TestTasksFollowLeadership(t *testing.T) {
 	})
 }
 
+func TestNoStepStartsAfterLeadershipIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var steps atomic.Int64
+		wake := make(chan struct{}, 1)
+		n := start(t, Job{Scope: ObjectGroups, Interval: time.Hour, Start: func(uint32) Task {
+			return Task{Wake: wake, Step: func(context.Context) error { steps.Add(1); return nil }}
+		}})
+		n.leads[1].Store(true)
+		n.after(1500*time.Millisecond, Idle)
+		n.leads[1].Store(false)
+		wait.Signal(wake) // before the next poll
+		if n.after(time.Minute, Idle); steps.Load() != 1 {
+			t.Errorf("%d steps, want 1", steps.Load())
+		}
+	})
+}
+
 func TestOnlyLastingFailuresAreReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var healthy atomic.Bool

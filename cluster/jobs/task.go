@@ -160,6 +160,9 @@ func Advance(ctx context.Context, n int) {
 func SetProgress(ctx context.Context, done, total int64) {
 	update(ctx, func(t *task) {
 		if p := &t.progress; done != p.done || total != p.total {
+			if p.total == 0 { // resumed work must not raise the measured rate
+				p.began = time.Time{}
+			}
 			p.total = total
 			p.advance(done)
 		}

@@ -5,11 +5,14 @@ import (
 	"encoding/hex"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
-	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
+
+// concurrency is the number of groups that a node scans concurrently.
+const concurrency = 4
 
 // actionCost is the weight of one command in the rate limit, where a scanned version has a weight
 // of 1. Commands are expensive because they are written to the log of every replica. The commands
@@ -28,7 +31,8 @@ func (g *groupScan) isOverdue() bool {
 	return g.cfg.Now().Sub(time.UnixMilli(g.cursor.BeganMs)) > g.cfg.Interval
 }
 
-func (g *groupScan) countScanned(a *metapb.Answer) {
+func (g *groupScan) countScanned(ctx context.Context, a *metapb.Answer) {
+	jobs.Advance(ctx, len(a.Entries))
 	g.updateStats(func(s *Stats) { s.Scanned += int64(len(a.Entries)) })
 }
 
@@ -45,10 +49,7 @@ func (g *groupScan) throttle(ctx context.Context, entries int) error {
 	if acted := int(g.commands.Swap(0)); !g.isOverdue() {
 		weight += acted * actionCost
 	}
-	if wait.Sleep(ctx, time.Duration(weight)*time.Duration(g.cfg.concurrency)*time.Second/time.Duration(g.cfg.scanRate)) != nil {
-		return ctx.Err()
-	}
-	return nil
+	return jobs.Pace(ctx, time.Duration(weight)*concurrency*time.Second/time.Duration(g.cfg.scanRate))
 }
 
 // applyAction applies cmd to a key and reports whether the version or upload is now deleted. On
@@ -89,8 +90,7 @@ func (g *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd 
 	case k == kind.Conflict || k == kind.NoSuchUpload:
 		g.updateStats(func(s *Stats) { s.Changed++ })
 	default:
-		g.updateStats(func(s *Stats) { s.Failed++ })
-		g.warnOnce(b, err)
+		g.skip(ctx, b.Name, err)
 	}
 	return false, nil
 }
@@ -110,17 +110,6 @@ func (g *groupScan) auditAction(b *bucket, key string, cmd *metapb.Command) erro
 		api.VersionID, api.DeleteMarker = hex.EncodeToString(del.MarkerId), true
 	}
 	return g.cfg.Audit.RecordChange(&audit.Entry{Trigger: audit.Internal, Changes: true, User: "lifecycle", API: api})
-}
-
-// warnOnce logs a failed action. It logs at most one warning per bucket in each scan.
-func (g *groupScan) warnOnce(b *bucket, err error) {
-	g.mu.Lock()
-	alreadyWarned := g.warnedBucket == b.Name
-	g.warnedBucket = b.Name
-	g.mu.Unlock()
-	if !alreadyWarned {
-		g.cfg.Logger.Warn("cannot apply a lifecycle rule to an object; the next scan will retry", "bucket", b.Name, "group", g.group, "error", err)
-	}
 }
 
 // add adds the counters of one command to s.

@@ -32,7 +32,7 @@ func newRetentionFixture(t *testing.T) *fixture {
 func TestClockJumpSuspendsDeletion(t *testing.T) {
 	w := newRetentionFixture(t)
 	r, right := w.runner(nil), w.now
-	under := &groupScan{Runner: r, group: oneGroup}
+	under := r.newGroupScan(oneGroup)
 	for _, set := range []func(){
 		func() { w.now = right.Add(farFuture) },
 		func() {
@@ -77,7 +77,7 @@ func TestMinorityClockSuspendsDeletion(t *testing.T) {
 				return all
 			}
 		})
-		err := (&groupScan{Runner: r, group: oneGroup}).scanIfDue(t.Context())
+		err := r.newGroupScan(oneGroup).scanIfDue(t.Context())
 		if (err == nil) != row.trust || row.trust == strings.Contains(w.remainingVersions(), "worm/v1") {
 			t.Errorf("others ahead by %v: %v, remaining %q", row.others, err, w.remainingVersions())
 		}
@@ -92,7 +92,7 @@ func TestRollbackSuspendsDeletion(t *testing.T) {
 		if err := cluster.RecordRollback(t.Context(), w, w.now.Add(-time.Duration(i)*cluster.RollbackGracePeriod), math.MaxUint64); err != nil {
 			t.Fatal(err)
 		}
-		err := (&groupScan{Runner: w.runner(nil), group: oneGroup}).scanIfDue(t.Context())
+		err := w.runner(nil).newGroupScan(oneGroup).scanIfDue(t.Context())
 		if got := w.remainingVersions(); got != want {
 			t.Errorf("remaining versions are %q, want %q (error: %v)", got, want, err)
 		}

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"io"
@@ -21,8 +22,8 @@ type Groups interface {
 // Config configures a Runner.
 type Config struct {
 	Metadata shardmove.Metadata
-	// Groups restricts scanning to the groups that this node leads. If it is nil, all groups are
-	// scanned.
+	// Groups is checked before each deletion and after each page. If it is nil, this node counts as
+	// the leader of all groups.
 	Groups Groups
 	// Level returns the cluster's active protocol level. It defaults to the highest level that this
 	// build supports.
@@ -41,14 +42,9 @@ type Config struct {
 	// scanRate is the maximum number of versions and uploads that this node scans per second
 	// (default 5000). Unless the scan is overdue, each command counts as actionCost versions.
 	scanRate int
-	// concurrency is the number of groups scanned concurrently (default 4).
-	concurrency int
 	// pageSize is the number of versions or uploads per query. The default of 500 keeps a response
 	// below 1 MiB, even if it includes tags.
 	pageSize int
-	// pollInterval is how often the Runner checks which groups this node leads and whether a scan
-	// is due. It defaults to 1 s or a tenth of Interval, whichever is less.
-	pollInterval time.Duration
 	// saveInterval is the time between saves of a scan's progress (default 1 min).
 	saveInterval time.Duration
 	// Audit, if not nil, receives an entry for each object, version and upload that a rule deletes.
@@ -66,25 +62,11 @@ func (c *Config) validate() error {
 	if c.Interval < 0 || c.Day < 0 {
 		return errors.New("lifecycle: Interval and Day must not be negative")
 	}
-	for _, d := range []struct {
-		field *time.Duration
-		value time.Duration
-	}{{&c.Interval, lifecycle.Day}, {&c.Day, lifecycle.Day}, {&c.saveInterval, time.Minute}} {
-		if *d.field == 0 {
-			*d.field = d.value
-		}
-	}
-	if c.pollInterval <= 0 {
-		c.pollInterval = max(time.Millisecond, min(time.Second, c.Interval/10))
-	}
-	for _, n := range []struct {
-		field *int
-		value int
-	}{{&c.scanRate, 5000}, {&c.concurrency, 4}, {&c.pageSize, 500}} {
-		if *n.field <= 0 {
-			*n.field = n.value
-		}
-	}
+	c.Interval = cmp.Or(c.Interval, lifecycle.Day)
+	c.Day = cmp.Or(c.Day, lifecycle.Day)
+	c.saveInterval = cmp.Or(c.saveInterval, time.Minute)
+	c.scanRate = cmp.Or(c.scanRate, 5000)
+	c.pageSize = cmp.Or(c.pageSize, 500)
 	if c.Level == nil {
 		c.Level = func() release.Level { return release.Levels().Max }
 	}
@@ -94,9 +76,7 @@ func (c *Config) validate() error {
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
 

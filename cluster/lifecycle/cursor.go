@@ -2,13 +2,7 @@ package lifecycle
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
 	"time"
-
-	"holdfast/internal/kind"
-	"holdfast/meta/documents"
-	"holdfast/proto/metapb"
 )
 
 // collection is the name of the document collection that stores each group's cursor as JSON.
@@ -44,55 +38,27 @@ func (c *cursor) isDue(now time.Time, interval time.Duration) bool {
 	return !c.Done || intervalIndex(now, interval) != intervalIndex(time.UnixMilli(c.BeganMs), interval)
 }
 
-// cursorDocumentName returns the name of the document that stores a group's cursor.
-func cursorDocumentName(group uint32) string { return fmt.Sprintf("group-%05d", group) }
-
 // loadCursor reads the group's saved cursor. If the cursor is missing or invalid, a new scan
 // starts.
 func (g *groupScan) loadCursor(ctx context.Context) error {
-	g.cursor, g.saved, g.savedAt, g.revision = cursor{}, "", g.cfg.Now(), 0
-	all, _, err := documents.List(ctx, g.cfg.Metadata, collection, 0)
-	if err != nil {
-		return err
+	at, err := g.position.Load(ctx)
+	if at.Phase == phaseVersions || at.Phase == phaseUploads || at.Phase == phaseDone {
+		g.cursor = at
 	}
-	for _, d := range all {
-		if d.Name != cursorDocumentName(g.group) {
-			continue
-		}
-		g.revision = d.Revision
-		var at cursor
-		if json.Unmarshal(d.Value, &at) == nil && (at.Phase == phaseVersions || at.Phase == phaseUploads || at.Phase == phaseDone) {
-			g.cursor = at
-		}
-		g.saved = g.cursor.encode()
-	}
-	g.resumed = true
-	return nil
-}
-
-func (c cursor) encode() string {
-	b, _ := json.Marshal(c) // cannot fail for this type
-	return string(b)
+	g.resumed, g.savedAt = err == nil, g.cfg.Now()
+	return err
 }
 
 // saveCursor stores the cursor if it has changed, at most once per saveInterval. It returns
 // errNotLeader if another leader has saved a cursor in the meantime.
 func (g *groupScan) saveCursor(ctx context.Context) error {
 	now := g.cfg.Now()
-	text := g.cursor.encode()
-	if since := now.Sub(g.savedAt); text == g.saved || since >= 0 && since < g.cfg.saveInterval {
+	if since := now.Sub(g.savedAt); since >= 0 && since < g.cfg.saveInterval {
 		return nil
 	}
 	g.savedAt = now // also rate-limits attempts while the system group is unavailable
-	change := &metapb.DocumentChange{Collection: collection, Name: cursorDocumentName(g.group), Value: []byte(text), IfRevision: g.revision, IfAbsent: g.revision == 0}
-	revision, err := documents.ApplyChanges(ctx, g.cfg.Metadata, change)
-	switch {
-	case kind.Is(err, kind.Conflict) || kind.Is(err, kind.Exists):
+	if !g.position.Save(ctx, g.cursor) {
 		return errNotLeader
-	case err != nil:
-		g.cfg.Logger.Debug("cannot save lifecycle scan progress", "group", g.group, "error", err)
-		return ctx.Err()
 	}
-	g.saved, g.revision = text, revision
-	return nil
+	return ctx.Err()
 }

@@ -35,7 +35,9 @@ func TestOverdueScanCatchesUp(t *testing.T) {
 				t.Fatal(err)
 			}
 			began := time.Now()
-			if err := (&groupScan{Runner: r, group: oneGroup, resumed: true, cursor: cursor{BeganMs: began.Add(-late).UnixMilli()}}).scanIfDue(t.Context()); err != nil {
+			scan := r.newGroupScan(oneGroup)
+			scan.resumed, scan.cursor = true, cursor{BeganMs: began.Add(-late).UnixMilli()}
+			if err := scan.scanIfDue(t.Context()); err != nil {
 				t.Fatal(err)
 			}
 			if s := r.Stats(); s.Expired != objects || w.remainingVersions() != "" {

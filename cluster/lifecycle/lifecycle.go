@@ -4,25 +4,23 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/internal/kind"
-	"holdfast/internal/wait"
-	"holdfast/meta"
 )
 
 // Runner applies lifecycle rules to the groups that this node leads.
 type Runner struct {
-	cfg   Config
-	slots chan struct{} // limits concurrent group scans
+	cfg Config
 
-	mu           sync.Mutex
-	stats        Stats
-	clock        clockGuard
-	ruleless     map[string]uint64 // maps a bucket ID to the revision at which the bucket had no rules
-	activeGroups map[uint32]bool
+	mu       sync.Mutex
+	stats    Stats
+	clock    clockGuard
+	ruleless map[string]uint64 // maps a bucket ID to the revision at which the bucket had no rules
 }
 
 // maxRulelessBuckets is the capacity of the cache of buckets that have no lifecycle rules. A cache
@@ -30,16 +28,16 @@ type Runner struct {
 const maxRulelessBuckets = 10_000
 
 var (
-	errNotLeader     = errors.New("lifecycle: this node is no longer the group's leader")
+	errNotLeader     = fmt.Errorf("lifecycle: this node is no longer the group's leader: %w", jobs.ErrDone)
 	errBucketChanged = errors.New("lifecycle: the bucket's settings have changed")
 )
 
-// New returns a Runner. Call Run to start it.
+// New returns a Runner. Pass its Job to a jobs.Runner to start it.
 func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Runner{cfg: cfg, slots: make(chan struct{}, cfg.concurrency), clock: newClockGuard(cfg.Now()), ruleless: map[string]uint64{}, activeGroups: map[uint32]bool{}}, nil
+	return &Runner{cfg: cfg, clock: newClockGuard(cfg.Now()), ruleless: map[string]uint64{}}, nil
 }
 
 // Stats returns the counters.
@@ -55,75 +53,32 @@ func (r *Runner) updateStats(update func(s *Stats)) {
 	update(&r.stats)
 }
 
-// Run applies lifecycle rules until ctx is done.
-func (r *Runner) Run(ctx context.Context) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for {
-		for g := meta.SystemGroup + 1; g <= r.cfg.Metadata.Groups(); g++ {
-			if r.isLeader(g) && r.claimGroup(g) {
-				wg.Go(func() {
-					defer r.releaseGroup(g)
-					r.runGroup(ctx, g)
-				})
-			}
-		}
-		if wait.Sleep(ctx, wait.NextTick(r.cfg.pollInterval)) != nil {
-			return
-		}
+// Job returns the job that scans each group whenever a scan is due.
+func (r *Runner) Job() jobs.Job {
+	return jobs.Job{
+		Name: "lifecycle", Unit: "version", Scope: jobs.ObjectGroups, Concurrency: concurrency,
+		Interval: max(time.Millisecond, min(time.Second, r.cfg.Interval/10)),
+		Start:    func(group uint32) jobs.Task { return jobs.Task{Step: r.newGroupScan(group).step} },
 	}
+}
+
+func (r *Runner) newGroupScan(group uint32) *groupScan {
+	position := jobs.Position[cursor]{Metadata: r.cfg.Metadata, Collection: collection, Name: fmt.Sprintf("group-%05d", group), Exclusive: true}
+	return &groupScan{Runner: r, group: group, position: position}
+}
+
+// step scans the group if a scan is due. If the last scan had to skip a bucket or an object, step
+// keeps returning that error until a later scan succeeds.
+func (g *groupScan) step(ctx context.Context) error {
+	err := g.scanIfDue(ctx)
+	return cmp.Or(err, g.skipped)
 }
 
 func (r *Runner) isLeader(group uint32) bool {
 	return r.cfg.Groups == nil || r.cfg.Groups.IsLeader(group)
 }
 
-// claimGroup marks a group as active. It returns false if the group was already active.
-func (r *Runner) claimGroup(group uint32) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.activeGroups[group] {
-		return false
-	}
-	r.activeGroups[group] = true
-	return true
-}
-
-func (r *Runner) releaseGroup(group uint32) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	delete(r.activeGroups, group)
-}
-
-// Limits of the exponential backoff after a failed scan.
-const (
-	minBackoff = time.Second
-	maxBackoff = time.Minute
-)
-
-// runGroup scans a group whenever a scan is due, for as long as this node is the group's leader.
-func (r *Runner) runGroup(ctx context.Context, group uint32) {
-	w := &groupScan{Runner: r, group: group}
-	failures := 0
-	for {
-		err := w.scanIfDue(ctx)
-		switch {
-		case ctx.Err() != nil || errors.Is(err, errNotLeader):
-			return
-		case err == nil:
-			failures = 0
-		default:
-			failures++
-			r.cfg.Logger.Debug("cannot finish the lifecycle scan; will retry", "group", group, "error", err)
-		}
-		if wait.Sleep(ctx, max(wait.Backoff(failures, minBackoff, maxBackoff), r.cfg.pollInterval)) != nil {
-			return
-		}
-	}
-}
-
-// scanIfDue starts or resumes the group's scan if it is due. If the maximum number of scans is
-// already running, it first waits for one to finish.
+// scanIfDue starts or resumes the group's scan if it is due.
 func (g *groupScan) scanIfDue(ctx context.Context) error {
 	if !g.isLeader(g.group) {
 		return errNotLeader
@@ -136,20 +91,16 @@ func (g *groupScan) scanIfDue(ctx context.Context) error {
 	if !g.cursor.isDue(g.cfg.Now(), g.cfg.Interval) {
 		return g.saveCursor(ctx)
 	}
-	select {
-	case g.slots <- struct{}{}:
-		defer func() { <-g.slots }()
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 	// A rollback can bring back deleted rules, and remove the tags and locks that protected objects.
-	if paused, err := cluster.InRollbackGracePeriod(ctx, g.cfg.Metadata, g.cfg.Now()); paused || err != nil {
-		return cmp.Or(err, errRolledBack)
+	paused, err := cluster.InRollbackGracePeriod(ctx, g.cfg.Metadata, g.cfg.Now())
+	if paused {
+		jobs.RunAgainIn(ctx, min(time.Minute, g.cfg.Interval))
+	}
+	if paused || err != nil {
+		return cmp.Or(err, jobs.ErrPaused)
 	}
 	return g.scanBuckets(ctx)
 }
-
-var errRolledBack = errors.New("lifecycle: rules are paused after a rollback of the metadata")
 
 // isTransient reports whether err is a temporary failure that is worth retrying.
 func isTransient(err error) bool {

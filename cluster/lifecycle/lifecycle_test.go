@@ -104,7 +104,7 @@ func (fi *fixture) runner(change func(*Config)) *Runner {
 func (fi *fixture) scanOnce() Stats {
 	fi.t.Helper()
 	r := fi.runner(nil)
-	if err := (&groupScan{Runner: r, group: oneGroup}).scanIfDue(fi.t.Context()); err != nil {
+	if err := r.newGroupScan(oneGroup).scanIfDue(fi.t.Context()); err != nil {
 		fi.t.Fatal(err)
 	}
 	s := r.Stats()
@@ -213,7 +213,7 @@ func TestNewLeaderResumesScan(t *testing.T) {
 		// called before the first page and after each page
 		c.Groups = leaderFunc(func() bool { pages++; return pages < 5 })
 	})
-	if err := (&groupScan{Runner: first, group: oneGroup}).scanIfDue(t.Context()); err != errNotLeader {
+	if err := first.newGroupScan(oneGroup).scanIfDue(t.Context()); err != errNotLeader {
 		t.Fatalf("the first leader: %v", err)
 	}
 	seen := first.Stats().Scanned

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,6 +13,7 @@ import (
 	"holdfast/bucket/lifecycle"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/replication"
+	"holdfast/cluster/jobs"
 	"holdfast/internal/kind"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
@@ -44,16 +46,15 @@ type groupScan struct {
 	resumed bool // the cursor has been loaded
 	cursor  cursor
 
-	saved    string // the cursor as last saved
+	position jobs.Position[cursor]
 	savedAt  time.Time
-	revision uint64
 
 	upcoming     []*metapb.Bucket // buckets still to visit, without their documents
 	failures     int              // consecutive failures at failedCursor
 	failedCursor string
 
-	commands     atomic.Int64 // commands sent since the last call to throttle
-	warnedBucket string       // last bucket logged by warnOnce; guarded by mu
+	commands atomic.Int64 // commands sent since the last call to throttle
+	skipped  error        // why the current or last scan skipped a bucket or an object; set by skip
 }
 
 // bucket is a cached bucket record with its parsed rules.
@@ -71,9 +72,10 @@ type bucket struct {
 // scanBuckets scans all remaining buckets, and then marks the scan as complete.
 func (g *groupScan) scanBuckets(ctx context.Context) error {
 	if g.cursor.Done || g.cursor.BeganMs == 0 {
-		g.cursor, g.warnedBucket = cursor{BeganMs: g.cfg.Now().UnixMilli()}, ""
+		g.cursor, g.skipped = cursor{BeganMs: g.cfg.Now().UnixMilli()}, nil
 	}
 	g.upcoming = nil
+	jobs.Advance(ctx, 0)
 	for {
 		b, err := g.nextBucket(ctx)
 		if err != nil {
@@ -181,16 +183,23 @@ func (g *groupScan) handleScanError(ctx context.Context, b *bucket, err error) e
 	case ctx.Err() != nil || errors.Is(err, errNotLeader) || isTransient(err):
 		return err
 	}
-	if at := g.cursor.encode(); at != g.failedCursor {
+	if at := fmt.Sprint(g.cursor); at != g.failedCursor {
 		g.failures, g.failedCursor = 0, at
 	}
 	if g.failures++; g.failures < maxBucketAttempts {
-		return err
+		return fmt.Errorf("bucket %s: %w", b.Name, err)
 	}
-	g.updateStats(func(s *Stats) { s.Failed++ })
-	g.cfg.Logger.Warn("cannot finish applying lifecycle rules to a bucket; the next scan will retry", "bucket", b.Name, "group", g.group, "error", err)
+	g.skip(ctx, b.Name, err)
 	g.finishBucket(b.Name)
 	return nil
+}
+
+// skip records that the scan has failed to process a bucket or one of its objects, and continues
+// without it. The next scan retries.
+func (g *groupScan) skip(ctx context.Context, bucket string, err error) {
+	err = fmt.Errorf("bucket %s: %w", bucket, err)
+	g.updateStats(func(s *Stats) { s.Failed, g.skipped = s.Failed+1, err }) // also locks out the other workers
+	jobs.Warn(ctx, err)
 }
 
 // loadBucket reads a bucket and parses its rules. It returns nil if the bucket does not exist or
@@ -205,8 +214,7 @@ func (g *groupScan) loadBucket(ctx context.Context, name string) (*bucket, error
 	if doc := rec.Documents[rulesDocument]; len(doc) > 0 {
 		// A parse error is unexpected, because rules are validated before they are stored.
 		if rules, err = lifecycle.Parse(string(doc)); err != nil {
-			g.updateStats(func(s *Stats) { s.Failed++ })
-			g.cfg.Logger.Warn("ignoring a bucket's invalid lifecycle configuration; set the configuration again", "bucket", name, "error", err)
+			g.skip(ctx, name, fmt.Errorf("invalid lifecycle configuration; set it again: %w", err))
 			return nil, nil
 		}
 	}

@@ -29,7 +29,7 @@ func (g *groupScan) scanUploads(ctx context.Context, b *bucket) error {
 				return err
 			}
 		}
-		g.countScanned(a)
+		g.countScanned(ctx, a)
 		if !a.Truncated || len(a.Entries) == 0 {
 			return nil
 		}

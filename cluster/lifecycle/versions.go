@@ -34,7 +34,7 @@ func (g *groupScan) scanVersions(ctx context.Context, b *bucket) error {
 		if err := g.processKeys(ctx, keys, more); err != nil {
 			return err
 		}
-		g.countScanned(a)
+		g.countScanned(ctx, a)
 		if !more {
 			return nil
 		}

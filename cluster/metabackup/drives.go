@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/internal/id"
 	"holdfast/internal/vfs"
 	"holdfast/meta/backup"
@@ -122,8 +123,8 @@ func (j *Job) onlineDrives() (drives []id.Drive) {
 }
 
 // scanDrives updates the listings of the local drives, and deletes abandoned temporary files.
-func (j *Job) scanDrives(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, scanTimeout)
+func (j *Job) scanDrives(step context.Context) {
+	ctx, cancel := context.WithTimeout(step, scanTimeout)
 	defer cancel()
 	var scans sync.WaitGroup
 	for _, drive := range j.onlineDrives() {
@@ -133,7 +134,7 @@ func (j *Job) scanDrives(ctx context.Context) {
 				return backup.RemoveAbandoned(fsys, dir, time.Now().Add(-abandonedAfter))
 			})
 			if err != nil {
-				j.cfg.Logger.Debug("cannot scan the metadata backups", "drive", drive, "error", err)
+				jobs.Warn(step, fmt.Errorf("scan the backups on drive %s: %w", drive, err))
 			}
 		})
 	}

@@ -6,12 +6,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/internal/id"
-	"holdfast/internal/wait"
 	"holdfast/meta/backup"
 	"holdfast/meta/replica"
 )
@@ -34,7 +35,7 @@ var (
 )
 
 // backUp writes a new generation of a group, and records a failure for the status.
-func (j *Job) backUp(ctx context.Context, inv *inventory, group uint32) {
+func (j *Job) backUp(ctx context.Context, inv *inventory, group uint32) error {
 	var excluded []id.Drive
 	var err error
 	at := later(inv.nextTime(group), j.requestedTime())
@@ -60,9 +61,10 @@ func (j *Job) backUp(ctx context.Context, inv *inventory, group uint32) {
 	case err == nil:
 		delete(j.failures, group)
 	case ctx.Err() == nil && !errors.Is(err, replica.ErrNotLeader) && !errors.Is(err, replica.ErrReadLost):
-		j.failures[group] = Failure{Time: at, Error: err.Error()}
-		j.cfg.Logger.Warn("cannot back up the metadata; will retry", "group", group, "error", err)
+		j.failures[group] = Failure{Time: at, Error: err.Error(), previous: j.failures[group].Time}
+		return fmt.Errorf("group %d: %w", group, err)
 	}
+	return nil
 }
 
 // upload is one attempt to write a generation.
@@ -116,7 +118,8 @@ func (u *upload) write(ctx context.Context, piece []byte) (failed []id.Drive, er
 	u.job.mu.Lock()
 	u.progress.Bytes += int64(len(piece))
 	u.job.mu.Unlock()
-	return nil, wait.Sleep(ctx, time.Duration(len(piece))*time.Second/bytesPerSecond-time.Since(start))
+	jobs.Advance(ctx, len(piece))
+	return nil, jobs.Pace(ctx, time.Duration(len(piece))*time.Second/bytesPerSecond-time.Since(start))
 }
 
 func (u *upload) send(ctx context.Context, op string, data []byte) (failed []id.Drive, err error) {

@@ -53,6 +53,8 @@ type Progress struct {
 type Failure struct {
 	Time  time.Time `json:"time"`
 	Error string    `json:"error"`
+
+	previous time.Time // time of the failure before this one; known only on the node that failed
 }
 
 // generation holds the copies of one export.

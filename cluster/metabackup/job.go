@@ -1,7 +1,9 @@
 package metabackup
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"sync"
 	"time"
@@ -9,10 +11,10 @@ import (
 	"google.golang.org/grpc"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
-	"holdfast/internal/wait"
 	"holdfast/meta/backup"
 )
 
@@ -80,27 +82,27 @@ func New(cfg Config) (*Job, error) {
 	}, nil
 }
 
-// Run writes the backups that are due, and deletes obsolete ones, until ctx is done.
-func (j *Job) Run(ctx context.Context) {
-	for {
-		j.scanDrives(ctx)
-		j.startVerifying(ctx)
-		delay := checkInterval
-		if !j.cfg.Off && j.serveGroups(ctx) {
-			delay = requestPollInterval
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-j.wake:
-		case <-time.After(wait.NextTick(delay)):
-		}
+// Job returns the background job that writes the backups that are due, and deletes obsolete ones.
+// It has one task per node, because all groups share the inventory and the rate limit.
+func (j *Job) Job() jobs.Job {
+	return jobs.Job{
+		Name: "metadata-backup", Unit: "byte", Scope: jobs.Node, Interval: checkInterval,
+		Start: func(uint32) jobs.Task { return jobs.Task{Step: j.step, Wake: j.wake} },
 	}
 }
 
-// serveGroups backs up and prunes the groups that this node leads. It reports whether a recent
-// request has yet to be fulfilled, on any node.
-func (j *Job) serveGroups(ctx context.Context) (pending bool) {
+func (j *Job) step(ctx context.Context) error {
+	j.scanDrives(ctx)
+	j.startVerifying(ctx)
+	if j.cfg.Off {
+		return nil
+	}
+	return j.serveGroups(ctx)
+}
+
+// serveGroups backs up and prunes the groups that this node leads. It returns an error if a
+// backup fails, and for as long as the last two backups of such a group have failed.
+func (j *Job) serveGroups(ctx context.Context) (err error) {
 	requested := j.requestedTime()
 	scheduled := j.cfg.Now().Sub(j.started).Abs() >= startDelay
 	recent := j.cfg.Now().Sub(requested) < retryDelay
@@ -114,17 +116,31 @@ func (j *Job) serveGroups(ctx context.Context) (pending bool) {
 			inv = j.collect(ctx)
 		}
 		wanted := inv.lastAttempt(group).Before(requested)
-		pending = pending || wanted && recent
+		if wanted && recent {
+			jobs.RunAgainIn(ctx, requestPollInterval)
+		}
 		if !leader || inv.isRunning(group) {
 			continue
 		}
 		if wanted || scheduled && inv.isDue(group) {
-			j.backUp(ctx, inv, group)
+			err = cmp.Or(j.backUp(ctx, inv, group), err)
 			inv = j.collect(ctx)
 		}
 		j.prune(ctx, inv, group)
+		err = cmp.Or(err, j.repeatedFailure(group, inv.newest(group).Time))
 	}
-	return pending
+	return err
+}
+
+// repeatedFailure returns an error if this node has failed more than once to back up a group, and
+// no node has succeeded since. lastBackup is the time of the group's newest backup.
+func (j *Job) repeatedFailure(group uint32, lastBackup time.Time) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if f := j.failures[group]; f.previous.After(lastBackup) {
+		return fmt.Errorf("group %d: %s", group, f.Error)
+	}
+	return nil
 }
 
 func (j *Job) requestedTime() time.Time {

@@ -29,6 +29,7 @@ import (
 
 // testCluster has one group, and three nodes with a metadata drive and two data drives each.
 type testCluster struct {
+	stepErr error // result of the first node's last step
 	*testing.T
 	fs       *vfs.Faulty
 	view     cluster.View
@@ -114,7 +115,7 @@ func (c *testCluster) viewFrom(n byte) *cluster.View {
 func (c *testCluster) after(d time.Duration) *Status {
 	time.Sleep(d)
 	c.index++
-	c.jobs[0].serveGroups(c.Context())
+	c.stepErr = c.jobs[0].serveGroups(c.Context())
 	s, _, _ := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
 	return s
 }
@@ -194,6 +195,26 @@ func TestBackupAvoidsFaultyDrive(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The runner reports a job whose steps keep failing, so a single failure must not outlast its step.
+func TestStepsFailBetweenRepeatedFailures(t *testing.T) {
+	withCluster(t, func(c *testCluster) {
+		c.after(startDelay)
+		c.readErr = errors.New("unreadable block")
+		for _, step := range []struct {
+			after time.Duration
+			fails bool
+		}{{interval, true}, {checkInterval, false}, {retryDelay, true}, {checkInterval, true}} {
+			if c.after(step.after); (c.stepErr != nil) != step.fails {
+				c.Errorf("%+v: %v", step, c.stepErr)
+			}
+		}
+		c.readErr = nil
+		if c.after(retryDelay); c.stepErr != nil {
+			c.Errorf("after a successful backup: %v", c.stepErr)
+		}
+	})
 }
 
 func TestFailedBackupDeletesNothingAndIsReported(t *testing.T) {

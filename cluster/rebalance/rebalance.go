@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
@@ -23,7 +24,7 @@ type Rebalancer struct {
 	cfg       Config
 	driveSets *shardmove.DriveSetCache
 	kick      chan struct{}
-	limiter   *shardmove.RateLimiter
+	limiter   *jobs.RateLimiter
 	leftovers *leftoverSet
 	hung      shardmove.HungCalls
 	seed      maphash.Seed            // seed for fingerprints
@@ -91,7 +92,7 @@ func New(cfg Config) (*Rebalancer, error) {
 		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
 		reencodeResults: map[uint32]reencodeResult{}, reencoded: map[uint32]bool{},
 	}
-	b.limiter, b.seed = &shardmove.RateLimiter{Rate: b.rateLimit}, maphash.MakeSeed()
+	b.limiter, b.seed = &jobs.RateLimiter{Rate: b.rateLimit}, maphash.MakeSeed()
 	return b, nil
 }
 

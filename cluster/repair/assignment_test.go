@@ -14,7 +14,7 @@ func TestEveryGroupIsAssignedToScrubber(t *testing.T) {
 				nodes[i].Local, nodes[i].Alive = i == here, i != 2 || here != late
 			}
 			w.layout.view.Version++
-			for _, g := range w.repair.assignedGroups() {
+			for _, g := range w.repair.scrubber.assignedGroups() {
 				seen[g] = true
 			}
 		}

@@ -11,7 +11,7 @@ import (
 func TestInvalidGarbageRecordDoesNotBlockPage(t *testing.T) {
 	w := newTestEnv(t, 6)
 	data := w.refs()[0].Data
-	ids, err := w.repair.deleteGarbagePage(t.Context(), []*metapb.DataRecord{{DataId: data[:]}}, w.clock.now().UnixMilli())
+	ids, err := w.repair.reaper.deleteGarbagePage(t.Context(), []*metapb.DataRecord{{DataId: data[:]}}, w.clock.now().UnixMilli())
 	if err != nil || len(ids) != 1 {
 		t.Errorf("removed %d records from the list, want 1; err = %v", len(ids), err)
 	}

@@ -171,7 +171,7 @@ func TestScrubRequestIsIgnoredWhileRunning(t *testing.T) {
 	w.repair.Scrub(false)
 	<-begun
 	w.repair.Scrub(false)
-	if w.repair.scrubs.requested || len(w.repair.scrubSignal) > 0 {
+	if w.repair.scrubber.requested || len(w.repair.scrubber.wake) > 0 {
 		t.Error("a second scrub was scheduled")
 	}
 	close(goOn)

@@ -1,5 +1,6 @@
 // Package repair rebuilds lost shards and metadata replicas, and deletes shards that are no longer
-// needed. It runs seven loops:
+// needed. It has seven parts. The reaper, the scrub and the sweep are jobs of cluster/jobs, and the
+// other parts are loops of the Repairer:
 //
 //	reaper    deletes the shards of data on the garbage lists. It waits for Config.ReclaimAfter, so
 //	          that pending reads can start, and then for up to a day until all reads have finished
@@ -26,7 +27,7 @@
 // counted, but not queued or read, until a drive becomes available. The scrub and the sweep save
 // their positions in the system group and resume after a restart.
 //
-// All loops build on one primitive: moving shard i of data ID d from drive a to drive b. They are
+// All parts build on one primitive: moving shard i of data ID d from drive a to drive b. They are
 // idempotent. Concurrent repairs of the same data waste work but are safe, because a swap is
 // conditional on the record that its proposer read, and a rebuilt shard is identical to the lost
 // one.

@@ -8,11 +8,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
-	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
@@ -56,7 +56,7 @@ type drivePass struct {
 // runPasses ensures that every drive has completed a sufficiently recent pass. It returns nil if
 // passes cannot be used. A deep scrub does not use passes. It compares the shards using new random
 // weights instead, which also detects the rare corruption that a digest misses.
-func (r *Repairer) runPasses(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) map[id.Drive]drivePass {
+func (r *scrubber) runPasses(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) map[id.Drive]drivePass {
 	view := r.driveSet().View
 	if pos.Deep || view.Level < release.DrivePasses {
 		return nil
@@ -109,12 +109,13 @@ func (r *Repairer) runPasses(ctx context.Context, pos *scrubPosition, reportProg
 
 // runPass advances the pass of one drive until it is complete, and returns its number. It returns 0
 // if the drive cannot complete a pass.
-func (r *Repairer) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, reportProgress func(fraction float64)) uint64 {
+func (r *scrubber) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, reportProgress func(fraction float64)) uint64 {
 	var number uint64
+	var pause time.Duration
 	for failures := 0; ; {
-		r.waitWhileScrubPaused(ctx)
-		drive, ok := r.scrubber(d)
-		if !ok || !r.reachable(d) || ctx.Err() != nil {
+		canceled := jobs.Pace(ctx, pause) != nil
+		drive, ok := r.drive(d)
+		if !ok || !r.reachable(d) || canceled {
 			return 0
 		}
 		req := node.ScrubRequest{Pass: number, MaxAge: r.maxPassAge(pos), Finish: pos.Requested.IsZero(), BytesPerSecond: r.driveScrubRate()}
@@ -128,7 +129,7 @@ func (r *Repairer) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, 
 				r.cfg.Logger.Info("cannot scrub a drive sequentially; checking its shards one by one", "drive", d, "error", err)
 				return 0
 			}
-			wait.SleepOrWake(ctx, time.Second, nil)
+			pause = time.Second
 			continue
 		}
 		failures, number = 0, step.Pass
@@ -139,19 +140,17 @@ func (r *Repairer) runPass(ctx context.Context, d id.Drive, pos *scrubPosition, 
 		if pos.Requested.IsZero() {
 			for _, s := range step.Corrupt {
 				r.updateStats(func(st *Stats) { st.Damaged++ })
-				r.ReportDamage(s, d, errBadShard)
+				r.repairer.ReportDamage(s, d, errBadShard)
 			}
 		}
 		if step.Complete {
 			return number
 		}
-		if step.Wait > 0 {
-			wait.SleepOrWake(ctx, min(step.Wait, pollInterval), nil) // the rate may be raised meanwhile
-		}
+		pause = min(step.Wait, pollInterval) // the rate may be raised meanwhile
 	}
 }
 
-func (r *Repairer) scrubber(d id.Drive) (node.Scrubber, bool) {
+func (r *scrubber) drive(d id.Drive) (node.Scrubber, bool) {
 	drive, _ := r.cfg.Drives.Drive(d)
 	s, ok := drive.(node.Scrubber)
 	return s, ok
@@ -159,7 +158,7 @@ func (r *Repairer) scrubber(d id.Drive) (node.Scrubber, bool) {
 
 // maxPassAge returns the age of the oldest pass that a scrub may rely on. A requested scrub must
 // find all damage that existed at the time of the request.
-func (r *Repairer) maxPassAge(pos *scrubPosition) time.Duration {
+func (r *scrubber) maxPassAge(pos *scrubPosition) time.Duration {
 	age := r.scrubPeriod() / 100 * passReusePercent
 	if !pos.Requested.IsZero() {
 		age = min(age, r.cfg.Now().Sub(pos.Requested))
@@ -175,7 +174,7 @@ type digestSet struct {
 
 // fetchDigests queries each drive once for the digests of its shards in a page of records. It omits
 // the drives that do not respond.
-func (r *Repairer) fetchDigests(ctx context.Context, passes map[id.Drive]drivePass, page []*metapb.DataRecord) digestSet {
+func (r *scrubber) fetchDigests(ctx context.Context, passes map[id.Drive]drivePass, page []*metapb.DataRecord) digestSet {
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, rec := range page {
 		ref, _ := shardmove.RefFromRecord(rec) // scrubData reports invalid records
@@ -189,7 +188,7 @@ func (r *Repairer) fetchDigests(ctx context.Context, passes map[id.Drive]drivePa
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for name, shards := range byDrive {
-		drive, ok := r.scrubber(name)
+		drive, ok := r.drive(name)
 		if !ok {
 			continue
 		}
@@ -219,7 +218,7 @@ func (r *Repairer) fetchDigests(ctx context.Context, passes map[id.Drive]drivePa
 // confirmByDigests reports whether the digests prove that none of a record's shards needs to be
 // read again. If so, it adds the shards to the stats. Shards on offline drives count as unread.
 // Shards that were written after their drive's pass started are left to the next scrub.
-func (r *Repairer) confirmByDigests(set digestSet, rec *metapb.DataRecord) bool {
+func (r *scrubber) confirmByDigests(set digestSet, rec *metapb.DataRecord) bool {
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil || set.passes == nil {
 		return false

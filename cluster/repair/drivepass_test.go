@@ -73,7 +73,7 @@ func TestScrubReadsOnlySuspectDataShardByShard(t *testing.T) {
 	scrub := func(name string, wantVerifies int64, want Stats) {
 		t.Helper()
 		before := w.repair.Stats()
-		w.repair.scrubFrom(t.Context(), &scrubPosition{Requested: w.clock.now()})
+		_ = w.repair.scrubber.scrubFrom(t.Context(), &scrubPosition{Requested: w.clock.now()})
 		st := w.repair.Stats()
 		got := Stats{Verified: st.Verified - before.Verified, Damaged: st.Damaged - before.Damaged, Inconsistent: st.Inconsistent - before.Inconsistent, Unread: st.Unread}
 		if n := verifies.Swap(0); got != want || n != wantVerifies {
@@ -139,7 +139,7 @@ func TestScrubRateFollowsDriveSizeUnlessSet(t *testing.T) {
 			v.Drives[2].Status.TotalBytes, v.Drives[2].Status.FreeBytes = 22*terabyte, 2*terabyte
 			v.Settings = &metapb.Settings{ScrubBytesPerSecond: uint64(c.set)}
 		})
-		if got := w.repair.driveScrubRate(); got != c.want {
+		if got := w.repair.scrubber.driveScrubRate(); got != c.want {
 			t.Errorf("interval %s, setting %d: got %d, want %d", c.interval, c.set, got, c.want)
 		}
 	}

@@ -3,7 +3,7 @@ package repair
 // emptyListCache records which groups have an empty garbage list or repair queue. It maps each such
 // group to the group's applied index when the list was found empty. The list cannot change until
 // the group applies another entry, so another query would only waste a round of Raft heartbeats.
-// Each background loop has its own cache.
+// The worker and the reaper each have their own cache.
 type emptyListCache map[uint32]uint64
 
 // scanUnlessEmpty calls scan and returns its result, which is the length of the group's list. If

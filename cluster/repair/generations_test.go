@@ -61,7 +61,7 @@ func TestSupersededShardsOutliveTheirReads(t *testing.T) {
 	current := w.countShards()
 	got, err := w.readWithHook("c", func() {
 		w.reencodeAll()
-		_, err := w.repair.reapGroup(t.Context(), w.allRefs()[0].Data.Group())
+		_, err := w.repair.reaper.reapGroup(t.Context(), w.allRefs()[0].Data.Group())
 		if n := w.countShards(); err != nil || n != 2*current {
 			t.Errorf("%d shards exist within the grace period, want %d: %v", n, 2*current, err)
 		}
@@ -77,7 +77,7 @@ func TestSupersededShardsOutliveTheirReads(t *testing.T) {
 	}
 	w.clock.advance(2 * w.repair.cfg.ReclaimAfter)
 	for _, g := range w.repair.ledGroups() {
-		if left, err := w.repair.reapGroup(t.Context(), g); left != 0 || err != nil {
+		if left, err := w.repair.reaper.reapGroup(t.Context(), g); left != 0 || err != nil {
 			t.Errorf("group %d has %d garbage records: %v", g, left, err)
 		}
 	}

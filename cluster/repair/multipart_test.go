@@ -100,7 +100,7 @@ func TestCleanupDoesNotDeleteLiveParts(t *testing.T) {
 			},
 			func() {
 				for g := uint32(1); g <= w.meta.Groups(); g++ {
-					_, err := w.repair.reapGroup(t.Context(), g)
+					_, err := w.repair.reaper.reapGroup(t.Context(), g)
 					must(t, err)
 				}
 				w.repair.runIteration(t.Context())
@@ -136,7 +136,7 @@ func (e *testEnv) reapAndSweep() {
 	e.t.Helper()
 	e.clock.advance(2 * time.Minute)
 	for g := uint32(1); g <= e.meta.Groups(); g++ {
-		_, err := e.repair.reapGroup(e.t.Context(), g)
+		_, err := e.repair.reaper.reapGroup(e.t.Context(), g)
 		must(e.t, err)
 	}
 	e.repair.sweep(e.t.Context(), e.repair.sweep(e.t.Context(), nil))

@@ -27,7 +27,7 @@ func TestSlowDriveStartupTriggersNoRepair(t *testing.T) {
 		w.repair.runIteration(t.Context())
 		suspects = w.repair.sweep(t.Context(), suspects)
 		for g := uint32(1); g <= w.meta.Groups(); g++ {
-			_, _ = w.repair.reapGroup(t.Context(), g) // errors are expected while drives are offline
+			_, _ = w.repair.reaper.reapGroup(t.Context(), g) // errors are expected while drives are offline
 		}
 		w.advanceMonitor(w.repair, time.Minute)
 	}
@@ -58,7 +58,7 @@ func TestDeletedShardsAreSweptFromReturningDrive(t *testing.T) {
 	}
 	w.clock.advance(time.Hour)
 	for g := uint32(1); g <= w.meta.Groups(); g++ {
-		_, err := w.repair.reapGroup(t.Context(), g)
+		_, err := w.repair.reaper.reapGroup(t.Context(), g)
 		must(t, err)
 	}
 	w.routes.Add(away)

@@ -1,10 +1,7 @@
 package repair
 
 import (
-	"context"
-	"encoding/json"
-
-	"holdfast/meta/documents"
+	"holdfast/cluster/jobs"
 )
 
 // The scrub and the sweep take days, so they save their positions and resume after a restart. (The
@@ -20,22 +17,7 @@ import (
 //	sweep-DRIVE  data and index: the last shard that was checked
 const positionCollection = "repair"
 
-// loadPosition returns the saved position with the given name, or the zero value if there is none.
-func loadPosition[T any](ctx context.Context, m Metadata, name string) (position T, err error) {
-	all, _, err := documents.List(ctx, m, positionCollection, 0)
-	for _, d := range all {
-		var saved T
-		if d.Name == name && json.Unmarshal(d.Value, &saved) == nil {
-			return saved, nil
-		}
-	}
-	return position, err
-}
-
-// savePosition persists a position. Errors are only logged, since at worst some work is repeated
-// after a restart.
-func (r *Repairer) savePosition(ctx context.Context, name string, position any) {
-	if err := documents.Put(ctx, r.cfg.Metadata, positionCollection, name, position); err != nil && ctx.Err() == nil {
-		r.cfg.Logger.Debug("cannot save the position of a scrub or sweep", "name", name, "error", err)
-	}
+// newPosition returns the store for the position with the given name.
+func newPosition[T any](m Metadata, name string) *jobs.Position[T] {
+	return &jobs.Position[T]{Metadata: m, Collection: positionCollection, Name: name}
 }

@@ -2,12 +2,13 @@ package repair
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
-	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -17,22 +18,33 @@ import (
 // must be kept for ReclaimAfter anyway.
 const reapsPerGracePeriod = 6
 
-func (r *Repairer) reapLoop(ctx context.Context) {
-	empty := emptyListCache{}
-	for wait.SleepOrWake(ctx, max(pollInterval, r.cfg.ReclaimAfter/reapsPerGracePeriod), nil) {
-		var total int64
-		for _, g := range r.ledGroups() {
-			if r.backlogFlushDue(g) {
-				delete(empty, g)
-			}
-			n, err := empty.scanUnlessEmpty(r.cfg.Groups, g, func() (int64, error) { return r.reapGroup(ctx, g) })
-			if err != nil && ctx.Err() == nil {
-				r.cfg.Logger.Debug("cannot reclaim deleted data in a group; will retry", "group", g, "error", err)
-			}
-			total += n
-		}
-		r.updateStats(func(s *Stats) { s.Garbage = total })
+// reaper deletes the shards of the data on the garbage lists. Its steps never overlap.
+type reaper struct {
+	*shared
+	empty emptyListCache
+	// lastBacklogFlush records when each group was last prompted to process its backlog.
+	lastBacklogFlush map[uint32]time.Time
+}
+
+func (r *reaper) job() jobs.Job {
+	return jobs.Job{
+		Name: "reaper", Unit: "object", Scope: jobs.ObjectGroups, Concurrency: 1, Start: r.newTask,
+		Interval: max(pollInterval, r.cfg.ReclaimAfter/reapsPerGracePeriod),
 	}
+}
+
+func (r *reaper) newTask(group uint32) jobs.Task {
+	var counted int64 // the group's part of Stats.Garbage
+	count := func(n int64) { r.updateStats(func(s *Stats) { s.Garbage, counted = s.Garbage+n-counted, n }) }
+	step := func(ctx context.Context) error {
+		if r.backlogFlushDue(group) {
+			delete(r.empty, group)
+		}
+		n, err := r.empty.scanUnlessEmpty(r.cfg.Groups, group, func() (int64, error) { return r.reapGroup(ctx, group) })
+		count(n)
+		return err
+	}
+	return jobs.Task{Step: step, Delay: pollInterval, Stop: func() { count(0) }}
 }
 
 // backlogFlushInterval is how often an empty acknowledgment is sent to each group. A large command
@@ -40,7 +52,7 @@ func (r *Repairer) reapLoop(ctx context.Context) {
 // only when it applies commands, so an idle group would otherwise never finish it.
 const backlogFlushInterval = 10 * time.Minute
 
-func (r *Repairer) backlogFlushDue(group uint32) bool {
+func (r *reaper) backlogFlushDue(group uint32) bool {
 	return r.cfg.Now().Sub(r.lastBacklogFlush[group]) >= backlogFlushInterval
 }
 
@@ -51,7 +63,7 @@ const maxReadDuration = 24 * time.Hour
 // reapGroup deletes the shards of the expired entries on a group's garbage list, and then removes
 // those entries. It returns the number of data IDs that remain. Unreachable, failing and hung
 // drives are skipped. After such a drive recovers, the sweep deletes its unreferenced shards.
-func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64, err error) {
+func (r *reaper) reapGroup(ctx context.Context, group uint32) (remaining int64, err error) {
 	grace := r.cfg.ReclaimAfter
 	if r.cfg.StandbyLag != nil { // a group that is recovered from a standby must still find its shards
 		grace += r.cfg.StandbyLag(group)
@@ -67,6 +79,7 @@ func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64
 		if err := r.ackGarbage(ctx, group, ids); err != nil {
 			return err
 		}
+		jobs.Advance(ctx, len(ids))
 		reaped += len(ids)
 		remaining -= int64(len(ids))
 		return nil
@@ -81,7 +94,7 @@ func (r *Repairer) reapGroup(ctx context.Context, group uint32) (remaining int64
 // deleteGarbagePage deletes the shards of the reclaimable records in page. A record is reclaimable
 // if it became garbage before cutoffMs and is not being read. deleteGarbagePage makes one call per
 // drive and returns the deleted data IDs.
-func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (ids [][]byte, err error) {
+func (r *reaper) deleteGarbagePage(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (ids [][]byte, err error) {
 	byDrive := map[id.Drive][]node.Shard{}
 	for _, d := range r.selectReclaimable(ctx, page, cutoffMs) {
 		ids = append(ids, d.DataId)
@@ -96,8 +109,8 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 			}
 		}
 	}
-	if err := r.hung.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil && ctx.Err() == nil {
-		r.cfg.Logger.Debug("cannot delete garbage on some drives; leaving it to the orphan sweep", "error", err)
+	if err := r.hung.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil {
+		jobs.Warn(ctx, fmt.Errorf("some shards are left to the sweep: %w", err))
 	}
 	return ids, ctx.Err()
 }
@@ -109,7 +122,7 @@ func (r *Repairer) deleteGarbagePage(ctx context.Context, page []*metapb.DataRec
 // SinceMs comes from the clock of the node that handled the deletion, so a slow clock shortens the
 // grace period. This does not affect reads in progress, which are queried explicitly. The grace
 // period only protects requests that have looked up a version and are about to read it.
-func (r *Repairer) selectReclaimable(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (garbage []*metapb.DataRecord) {
+func (r *reaper) selectReclaimable(ctx context.Context, page []*metapb.DataRecord, cutoffMs int64) (garbage []*metapb.DataRecord) {
 	oldest := r.cfg.Now().Add(-maxReadDuration).UnixMilli()
 	var recent []id.Data
 	for _, d := range page {
@@ -126,19 +139,10 @@ func (r *Repairer) selectReclaimable(ctx context.Context, page []*metapb.DataRec
 	}
 	read, err := r.cfg.ActiveReads(ctx, recent)
 	if err != nil {
-		r.cfg.Logger.Debug("cannot list active reads on all nodes; postponing garbage deletion", "error", err)
+		jobs.Warn(ctx, fmt.Errorf("list the active reads on all nodes: %w", err))
 		read = recent
 	}
 	return slices.DeleteFunc(garbage, func(d *metapb.DataRecord) bool {
 		return len(d.DataId) == id.Size && slices.Contains(read, id.Data(d.DataId))
 	})
-}
-
-func (r *Repairer) ackGarbage(ctx context.Context, group uint32, ids [][]byte) error {
-	cmd := &metapb.Command{NowMs: r.cfg.Now().UnixMilli(), Op: &metapb.Command_AckGarbage{AckGarbage: &metapb.AckGarbage{DataIds: ids}}}
-	_, err := r.cfg.Metadata.Apply(ctx, group, cmd)
-	if err == nil {
-		r.updateStats(func(s *Stats) { s.Reclaimed += int64(len(ids)) })
-	}
-	return err
 }

@@ -35,7 +35,7 @@ func TestGarbageIsReclaimedWhileADriveFailsOrHangs(t *testing.T) {
 				heal := ail(w.drives[0])
 				began := time.Now()
 				for _, g := range w.repair.ledGroups() {
-					left, err := w.repair.reapGroup(t.Context(), g)
+					left, err := w.repair.reaper.reapGroup(t.Context(), g)
 					if left != 0 || err != nil {
 						t.Errorf("group %d: %d left, %v", g, left, err)
 					}

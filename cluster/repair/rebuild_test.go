@@ -193,7 +193,7 @@ func TestRepairDoesNotResurrectDeletedData(t *testing.T) {
 				}
 				w.clock.advance(2 * time.Minute)
 				for g := uint32(1); g <= w.meta.Groups(); g++ {
-					_, err := w.repair.reapGroup(t.Context(), g)
+					_, err := w.repair.reaper.reapGroup(t.Context(), g)
 					must(t, err)
 				}
 			}}

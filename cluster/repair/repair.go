@@ -8,12 +8,12 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
@@ -178,29 +178,23 @@ type ObjectCounts struct {
 	Unread  int64 `json:"unread"`  // temporarily unreadable
 }
 
-// Repairer runs the background loops described in the package comment.
+// Repairer rebuilds lost shards and replicas. It also runs the scrubber, the sweeper and the reaper.
 type Repairer struct {
-	cfg         Config
-	driveSets   shardmove.DriveSetCache
-	kick        chan struct{}
-	scrubSignal chan struct{}
-	// lastBacklogFlush records when each group was last prompted to process its backlog. Only the
-	// reaper accesses it.
-	lastBacklogFlush map[uint32]time.Time
+	*shared
+	scrubber *scrubber
+	reaper   *reaper
+	kick     chan struct{}
 	// warned records when each warning was last logged. Only the monitor loop accesses it.
 	warned map[warning]time.Time
 	scans  map[driveGroup]*lostDriveScan // accessed only by the worker
 	// emptyQueues caches which repair queues are empty. Only the worker accesses it.
 	emptyQueues emptyListCache
-	hung        shardmove.HungCalls
-	limiter     shardmove.RateLimiter
+	limiter     jobs.RateLimiter
 	batchSlots  *semaphore.Weighted // see batchesInFlight
 	window      *semaphore.Weighted // see rebuildWindow
-	rolledBack  atomic.Bool         // whether the metadata has ever been rolled back
 	stopped     chan struct{}       // closed when the context of Run is done
 
-	mu       sync.Mutex
-	stats    Stats
+	// The remaining fields are guarded by mu.
 	reported map[id.Data]struct{}  // damage reports not yet added to a queue
 	recent   map[id.Data]time.Time // damage reports from the last minute
 	// unverified tracks the data IDs that were rebuilt without verification. Each value lists the
@@ -209,8 +203,6 @@ type Repairer struct {
 	queues         map[uint32]*queueState
 	writableDrives []id.Drive // drives that accepted shards in the last iteration
 	offline        downtimeTracker
-	scrubs         scrubState
-	unresolved     unresolvedFindings
 	// idleFrom is the earliest time at which Idle may return true. The delay gives the group
 	// leaders time to see the repairs that this node has queued.
 	idleFrom      time.Time
@@ -235,24 +227,27 @@ func New(cfg Config) (*Repairer, error) {
 		return nil, err
 	}
 	r := &Repairer{
-		cfg: cfg, kick: make(chan struct{}, 1), scrubSignal: make(chan struct{}, 1), lastBacklogFlush: map[uint32]time.Time{}, warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
+		shared: &shared{cfg: cfg}, kick: make(chan struct{}, 1), warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
 		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, offline: downtimeTracker{byDrive: map[id.Drive]time.Duration{}},
 		scans: map[driveGroup]*lostDriveScan{}, queues: map[uint32]*queueState{},
 		batchSlots: semaphore.NewWeighted(batchesInFlight), window: semaphore.NewWeighted(rebuildWindow),
 		stopped: make(chan struct{}), failedHelpers: map[id.Node]time.Time{},
 	}
+	r.scrubber = &scrubber{shared: r.shared, repairer: r, wake: make(chan struct{}, 1)}
+	r.reaper = &reaper{shared: r.shared, empty: emptyListCache{}, lastBacklogFlush: map[uint32]time.Time{}}
 	r.driveSets.Layout, r.limiter.Rate = cfg.Layout, r.rateLimit
 	return r, nil
 }
 
-// Run runs the background loops until ctx is done and all outstanding drive operations have
-// returned.
-func (r *Repairer) Run(ctx context.Context) {
+// Run runs the background loops, and the scrub, sweep and reaper as jobs of runner. It returns when
+// ctx is done and all outstanding drive operations have returned.
+func (r *Repairer) Run(ctx context.Context, runner *jobs.Runner) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.reapLoop, r.workLoop, r.scrubLoop, r.sweepLoop, r.rollbackLoop, r.monitorLoop, r.replicaLoop} {
+	for _, loop := range []func(context.Context){r.workLoop, r.rollbackLoop, r.monitorLoop, r.replicaLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
+	wg.Go(func() { runner.Run(ctx, r.scrubber.job(), sweeper{r.shared}.job(), r.reaper.job()) })
 	<-ctx.Done()
 	close(r.stopped)
 	wg.Wait()
@@ -296,7 +291,8 @@ func (r *Repairer) Stats() Stats {
 	defer r.mu.Unlock()
 	s := r.stats
 	s.BytesPerSecond = r.meter.Rate(r.cfg.Now())
-	s.Undecided, s.Objects.Damaged = max(s.Undecided, r.unresolved.Undecided), max(s.Objects.Damaged, r.unresolved.Damaged)
+	s.Undecided = max(s.Undecided, r.scrubber.unresolved.Undecided)
+	s.Objects.Damaged = max(s.Objects.Damaged, r.scrubber.unresolved.Damaged)
 	for _, q := range r.queues {
 		s.Lost += max(q.overflow.lost, q.prevOverflow.lost) + q.countPostponed(errDataLost) + max(q.abandoned, q.prevAbandoned)
 		s.Disputed += q.countPostponed(erasure.ErrInconsistentShards)
@@ -317,19 +313,9 @@ func (r *Repairer) Idle() bool {
 	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
 }
 
-func (r *Repairer) updateStats(update func(s *Stats)) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	update(&r.stats)
-}
-
 // ledGroups returns the object groups that this node leads.
 func (r *Repairer) ledGroups() []uint32 {
 	return shardmove.LedGroups(r.cfg.Groups, 1, r.cfg.Metadata.Groups())
 }
 
 func (r *Repairer) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
-
-func (r *Repairer) coordinator() shardmove.Coordinator {
-	return shardmove.Coordinator{Metadata: r.cfg.Metadata, Drives: r.cfg.Drives, HungCalls: &r.hung, Now: r.cfg.Now, Logger: r.cfg.Logger}
-}

@@ -322,7 +322,7 @@ func TestDeletedDataIsReclaimedAfterGracePeriod(t *testing.T) {
 	}
 	reap := func() (n int) {
 		for g := uint32(1); g <= w.meta.Groups(); g++ {
-			_, err := w.repair.reapGroup(t.Context(), g)
+			_, err := w.repair.reaper.reapGroup(t.Context(), g)
 			must(t, err)
 		}
 		for _, d := range w.drives {

@@ -51,8 +51,8 @@ func (r *Repairer) scrubAfterRollback(ctx context.Context) error {
 		return err
 	}
 	r.rolledBack.Store(true)
-	name := "rollback-" + r.scrubPositionName()
-	if handled, err := loadPosition[time.Time](ctx, r.cfg.Metadata, name); err != nil || handled.Equal(at) {
+	position := newPosition[time.Time](r.cfg.Metadata, "rollback-"+r.scrubber.positionName())
+	if handled, err := position.Load(ctx); err != nil || handled.Equal(at) {
 		return err
 	}
 	for g := range r.cfg.Metadata.Groups() {
@@ -63,7 +63,7 @@ func (r *Repairer) scrubAfterRollback(ctx context.Context) error {
 	r.cfg.Logger.Warn("the metadata was rolled back; starting a scrub, and pausing lifecycle rules and the deletion of orphan shards",
 		"until", at.Add(cluster.RollbackGracePeriod))
 	r.Scrub(false)
-	r.savePosition(ctx, name, at)
+	position.Save(ctx, at)
 	return nil
 }
 

@@ -280,7 +280,7 @@ func (r *Repairer) ackRepaired(ctx context.Context, g *groupRound) {
 // closeQueue saves the progress that a round made in a group, and returns the queue length. rebuilt
 // is the number of shards that this node rebuilt in the round.
 func (r *Repairer) closeQueue(g *groupRound, rebuilt int64, took time.Duration) int64 {
-	rate := r.scrubRate() / float64(max(1, len(r.ledGroups())))
+	rate := r.scrubber.scrubRate() / float64(max(1, len(r.ledGroups())))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q := r.queueLocked(g.group)

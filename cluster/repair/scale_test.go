@@ -385,7 +385,7 @@ func TestSweepResumesAfterRestarts(t *testing.T) {
 
 // scrub runs a scrub from the beginning.
 func (r *Repairer) scrub(ctx context.Context, deep bool) bool {
-	return r.scrubFrom(ctx, &scrubPosition{Deep: deep})
+	return r.scrubber.scrubFrom(ctx, &scrubPosition{Deep: deep}) == nil
 }
 
 // The Repairer must not be idle while it repairs data whose report has moved from memory to the

@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
@@ -27,13 +29,31 @@ type ScrubProgress struct {
 	Overrun bool
 }
 
-// scrubState is shared between the scrub loop and the callers that start or query a scrub. It is
-// guarded by Repairer.mu.
-type scrubState struct {
-	ScrubProgress
+// scrubber verifies the shards of this node's share of the groups.
+type scrubber struct {
+	*shared
+	repairer *Repairer // checks the shards of a data ID, and repairs the damage
+	wake     chan struct{}
+
+	// These fields are accessed only by the job's steps.
+	scheduled      bool          // the saved position has been loaded
+	next           scrubPosition // where the next scrub starts
+	lastIncomplete bool
+
+	// The remaining fields are guarded by mu.
+	progress                 ScrubProgress
+	unresolved               unresolvedFindings
 	requested, requestedDeep bool // the next scrub should start immediately
 	// stopAutomatic cancels the running scrub. It is nil if that scrub was started by a request.
 	stopAutomatic func()
+}
+
+func (r *scrubber) job() jobs.Job {
+	return jobs.Job{
+		Name: "scrub", Unit: "shard", Scope: jobs.Node, Interval: pollInterval, StallAfter: minEstimateTime,
+		Paused: func() bool { return r.driveSet().View.Settings.GetScrubPaused() },
+		Start:  func(uint32) jobs.Task { return jobs.Task{Step: r.step, Wake: r.wake} },
+	}
 }
 
 // Scrub starts a scrub, unless a requested scrub that is at least as thorough is already running. A
@@ -41,25 +61,25 @@ type scrubState struct {
 func (r *Repairer) Scrub(deep bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := &r.scrubs
+	s := r.scrubber
 	// Cancel a periodic, resumed or repeated scrub. It relies on checks that may be weeks old.
 	if s.stopAutomatic != nil {
 		s.stopAutomatic()
-	} else if s.Running && (s.Deep || !deep) {
+	} else if s.progress.Running && (s.progress.Deep || !deep) {
 		return
 	}
 	s.requested, s.requestedDeep = true, s.requestedDeep || deep
-	wait.Signal(r.scrubSignal)
+	wait.Signal(s.wake)
 }
 
 // ScrubProgress returns the progress of the current scrub. A scrub that has been requested counts
 // as running.
 func (r *Repairer) ScrubProgress() ScrubProgress {
-	rate := r.driveScrubRate()
+	rate := r.scrubber.driveScrubRate()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := r.scrubs.ScrubProgress
-	if s.Running = s.Running || r.scrubs.requested; s.Running && s.Began.IsZero() {
+	s := r.scrubber.progress
+	if s.Running = s.Running || r.scrubber.requested; s.Running && s.Began.IsZero() {
 		s.Began = r.cfg.Now()
 	}
 	elapsed := r.cfg.Now().Sub(s.Began)
@@ -69,7 +89,7 @@ func (r *Repairer) ScrubProgress() ScrubProgress {
 }
 
 // scrubPeriod returns the scrub interval, or a century if periodic scrubs are disabled.
-func (r *Repairer) scrubPeriod() time.Duration {
+func (r *scrubber) scrubPeriod() time.Duration {
 	if r.cfg.ScrubInterval < 0 {
 		return 100 * 365 * 24 * time.Hour
 	}
@@ -134,7 +154,7 @@ type unresolvedFindings struct {
 	Damaged   int64 `json:"damaged,omitempty"`
 }
 
-func (r *Repairer) scrubPositionName() string {
+func (r *scrubber) positionName() string {
 	nodes := r.driveSet().View.Nodes
 	if i := slices.IndexFunc(nodes, func(n cluster.NodeView) bool { return n.Local }); i >= 0 {
 		return "scrub-" + nodes[i].ID.String()
@@ -144,89 +164,104 @@ func (r *Repairer) scrubPositionName() string {
 
 // checkpointScrub saves the scrub position. All damage found before pos must already be on the
 // repair queues.
-func (r *Repairer) checkpointScrub(ctx context.Context, pos *scrubPosition) {
-	st := r.Stats()
+func (r *scrubber) checkpointScrub(ctx context.Context, pos *scrubPosition) {
+	st := r.repairer.Stats()
 	pos.Standing, pos.savedAt = unresolvedFindings{st.Undecided, st.Objects.Damaged}, r.cfg.Now()
 	r.updateStats(func(s *Stats) { pos.Unread, pos.Undecided, pos.Objects = s.Unread, s.Undecided, s.Objects })
 	if ctx.Err() == nil { // a canceled scrub may have skipped shards
-		r.savePosition(ctx, r.scrubPositionName(), pos)
+		newPosition[*scrubPosition](r.cfg.Metadata, r.positionName()).Save(ctx, pos)
 	}
 }
 
-// scheduleFirstScrub returns the position and the delay of the first scrub after startup.
-func (r *Repairer) scheduleFirstScrub(ctx context.Context, period time.Duration) (pos scrubPosition, delay time.Duration) {
-	// Run a node's first scrub early, with jitter so that nodes started together do not scrub at
-	// the same time.
-	delay = period/2 + rand.N(period/4+1)
-	pos, err := loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
-	// Retry until the saved position is loaded. Even a scrub that an operator requested has to
-	// wait, because it would otherwise overwrite the earlier findings.
-	for err != nil && wait.SleepOrWake(ctx, pollInterval, nil) {
-		pos, err = loadPosition[scrubPosition](ctx, r.cfg.Metadata, r.scrubPositionName())
+// schedule loads the saved position, and returns the delay of the first scrub after startup.
+func (r *scrubber) schedule(ctx context.Context) (time.Duration, error) {
+	pos, err := newPosition[scrubPosition](r.cfg.Metadata, r.positionName()).Load(ctx)
+	if err != nil {
+		return 0, err
 	}
 	r.updateStats(func(*Stats) { r.unresolved = pos.Standing }) // findings persist across restarts
+	// Run a node's first scrub early, with jitter so that nodes started together do not scrub at
+	// the same time.
+	period := r.scrubPeriod()
+	delay := period/2 + rand.N(period/4+1)
 	if r.cfg.ScrubInterval < 0 {
-		return scrubPosition{}, delay
+		return delay, nil
 	}
+	r.next = pos
 	due := time.UnixMilli(pos.DueMs).Sub(r.cfg.Now())
 	// Ignore a due time that is more than one period away. It means that the interval was shortened
 	// or the clock was wrong.
 	if pos.Group != 0 || pos.Passing || pos.DueMs != 0 && due <= period {
-		return pos, max(due, min(scrubStartupDelay, delay))
+		return max(due, min(scrubStartupDelay, delay)), nil
 	}
 	r.checkpointScrub(ctx, &scrubPosition{DueMs: r.cfg.Now().Add(delay).UnixMilli()})
-	return pos, delay
+	return delay, nil
 }
 
-func (r *Repairer) scrubLoop(ctx context.Context) {
-	every := r.scrubPeriod()
-	pos, next := r.scheduleFirstScrub(ctx, every)
-	for lastIncomplete := false; wait.SleepOrWake(ctx, next, r.scrubSignal); {
-		run, stop := context.WithCancel(ctx)
-		r.mu.Lock()
-		select {
-		case <-r.scrubSignal: // this scrub also satisfies a pending request
-		default:
+// step runs one scrub, and schedules the next. The first successful step only loads the saved
+// position. Even a requested scrub waits for that, because it would overwrite the earlier findings.
+func (r *scrubber) step(ctx context.Context) error {
+	if !r.scheduled {
+		delay, err := r.schedule(ctx)
+		if err != nil {
+			return err
 		}
-		s := &r.scrubs
-		began := r.cfg.Now()
-		if s.requested {
-			pos = scrubPosition{Deep: s.requestedDeep || pos.Deep, Requested: began}
-		} else if s.stopAutomatic = stop; !pos.resumable() {
-			pos = scrubPosition{Deep: pos.Deep, Requested: pos.Requested}
+		if r.scheduled = true; r.repairer.ScrubProgress().Running {
+			delay = 0
 		}
-		if pos.Began.IsZero() || pos.Began.After(began) {
-			pos.Began = began
-		}
-		s.ScrubProgress = ScrubProgress{Running: true, Deep: pos.Deep, Began: pos.Began}
-		s.requested, s.requestedDeep = false, false
-		r.mu.Unlock()
-		complete := r.scrubFrom(run, &pos)
-		stop()
-		r.mu.Lock()
-		if next = max(every-r.cfg.Now().Sub(pos.Began), every/minPauseDivisor); !complete {
-			next = min(every, scrubRetryDelay)
-			if lastIncomplete {
-				next = min(every, max(scrubRetryDelay, retryBackoffFactor*r.cfg.Now().Sub(began)))
-			}
-		}
-		lastIncomplete = !complete
-		s.ScrubProgress, s.stopAutomatic = ScrubProgress{}, nil
-		r.mu.Unlock()
-		if complete {
-			pos.Deep, pos.Requested = false, time.Time{}
-		}
-		pos = scrubPosition{DueMs: r.cfg.Now().Add(next).UnixMilli(), Deep: pos.Deep, Requested: pos.Requested}
-		r.checkpointScrub(ctx, &pos)
+		jobs.RunAgainIn(ctx, delay)
+		return nil
 	}
+	run, stop := context.WithCancel(ctx)
+	defer stop()
+	began, every := r.cfg.Now(), r.scrubPeriod()
+	pos := r.begin(began, stop)
+	err := r.scrubFrom(run, &pos)
+	r.updateStats(func(*Stats) { r.progress, r.stopAutomatic = ScrubProgress{}, nil })
+	r.next = scrubPosition{Deep: pos.Deep, Requested: pos.Requested}
+	delay := min(every, scrubRetryDelay)
+	if err == nil {
+		r.next, delay = scrubPosition{}, max(every-r.cfg.Now().Sub(pos.Began), every/minPauseDivisor)
+	} else if r.lastIncomplete {
+		delay = min(every, max(scrubRetryDelay, retryBackoffFactor*r.cfg.Now().Sub(began)))
+	}
+	r.lastIncomplete, r.next.DueMs = err != nil, r.cfg.Now().Add(delay).UnixMilli()
+	r.checkpointScrub(ctx, &r.next)
+	jobs.RunAgainIn(ctx, delay)
+	return err
+}
+
+// begin marks a scrub as running, and returns the position at which it starts. stop cancels it.
+func (r *scrubber) begin(now time.Time, stop func()) scrubPosition {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	select {
+	case <-r.wake: // this scrub also satisfies a pending request
+	default:
+	}
+	pos := r.next
+	if r.requested {
+		pos = scrubPosition{Deep: r.requestedDeep || pos.Deep, Requested: now}
+	} else if r.stopAutomatic = stop; !pos.resumable() {
+		pos = scrubPosition{Deep: pos.Deep, Requested: pos.Requested}
+	}
+	if pos.Began.IsZero() || pos.Began.After(now) {
+		pos.Began = now
+	}
+	r.progress = ScrubProgress{Running: true, Deep: pos.Deep, Began: pos.Began}
+	r.requested, r.requestedDeep = false, false
+	return pos
 }
 
 // scrubFrom verifies and compares all shards in the groups assigned to this node. It starts at pos
-// and updates pos as it proceeds. It reports whether all data could be read.
-func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
-	begin, before, resumed := r.cfg.Now(), r.Stats(), pos.resumable()
+// and updates pos as it proceeds. It returns an error unless all data could be read.
+func (r *scrubber) scrubFrom(ctx context.Context, pos *scrubPosition) error {
+	jobs.Advance(ctx, 0)
+	defer jobs.SetProgress(ctx, 0, 0)
+	begin, before, resumed := r.cfg.Now(), r.repairer.Stats(), pos.resumable()
 	r.updateStats(func(s *Stats) {
-		r.unresolved, s.Undecided, s.Unread, s.Objects = unresolvedFindings{before.Undecided, before.Objects.Damaged}, pos.Undecided, pos.Unread, pos.Objects
+		r.unresolved = unresolvedFindings{before.Undecided, before.Objects.Damaged}
+		s.Undecided, s.Unread, s.Objects = pos.Undecided, pos.Unread, pos.Objects
 	})
 	if !resumed {
 		pos.DueMs = begin.UnixMilli()
@@ -236,10 +271,13 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 	} else {
 		r.cfg.Logger.Info("resuming scrub after restart", "group", pos.Group, "deep", pos.Deep)
 	}
+	var total int64 // a node's share is about as large as its drives
+	for _, d := range r.cfg.LocalDrives() {
+		total += d.Status().Shards
+	}
 	setProgress := func(done float64) {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		r.scrubs.Done = done
+		r.updateStats(func(*Stats) { r.progress.Done = done })
+		jobs.SetProgress(ctx, int64(done*float64(total)), total)
 	}
 	if pos.Passing = pos.Group == 0; pos.Passing {
 		r.checkpointScrub(ctx, pos)
@@ -259,23 +297,21 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 			setProgress(passShare + (1-passShare)*(float64(n)+part)/float64(len(pos.Share)))
 		}
 		if err := r.scrubGroup(ctx, pos, report); ctx.Err() != nil {
-			return false
+			break
 		} else if err != nil {
 			pos.Failed = true
-			r.cfg.Logger.Warn("cannot scrub a metadata group; will retry", "group", group, "error", err)
+			jobs.Warn(ctx, fmt.Errorf("group %d: %w", group, err))
 		}
 	}
 	if ctx.Err() != nil {
-		return false
+		return jobs.ErrInterrupted
 	}
-	st := r.Stats()
-	took := r.cfg.Now().Sub(begin).Round(time.Millisecond).String()
-	r.Wake()
+	st := r.repairer.Stats()
+	r.repairer.Wake()
 	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
 	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
 	if !complete {
-		r.cfg.Logger.Warn("cannot read all data during the scrub; will retry", "took", took, "unread", st.Unread, "unread_objects", st.Objects.Unread)
-		return false
+		return fmt.Errorf("cannot read all data and metadata; %d shards and %d objects were not read", st.Unread, st.Objects.Unread)
 	}
 	r.updateStats(func(s *Stats) {
 		s.Scrubs, s.LastScrub, s.Resumed, r.unresolved.Undecided = s.Scrubs+1, r.cfg.Now(), resumed, 0
@@ -283,8 +319,9 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 			r.unresolved.Damaged = 0
 		}
 	})
-	r.cfg.Logger.Info("scrub completed", "took", took, "shards", st.Verified-before.Verified, "bad", st.Damaged-before.Damaged, "wrong", st.Inconsistent-before.Inconsistent, "undecided", r.Stats().Undecided)
-	return true
+	r.cfg.Logger.Info("scrub completed", "took", r.cfg.Now().Sub(begin).Round(time.Millisecond).String(), "shards", st.Verified-before.Verified,
+		"bad", st.Damaged-before.Damaged, "wrong", st.Inconsistent-before.Inconsistent, "undecided", r.repairer.Stats().Undecided)
+	return nil
 }
 
 // assignedGroups returns the groups that this node scrubs. The groups of an offline node are
@@ -293,12 +330,12 @@ func (r *Repairer) scrubFrom(ctx context.Context, pos *scrubPosition) bool {
 // The assignment is based on the group number. It is not based on leadership, because a leader
 // change could cause a group to be skipped or scrubbed twice. Nor is it based on liveness, because
 // each node has its own view of which nodes are alive.
-func (r *Repairer) assignedGroups() []uint32 {
+func (r *scrubber) assignedGroups() []uint32 {
 	view := r.driveSet().View
 	storing := map[id.Node]bool{}
 	for i := range view.Drives {
 		d := &view.Drives[i]
-		if inUse := d.State == metapb.Drive_ACTIVE || d.State == metapb.Drive_DRAINING; inUse && (d.Alive || r.downtime(d.ID) < r.repairAfter()) {
+		if inUse := d.State == metapb.Drive_ACTIVE || d.State == metapb.Drive_DRAINING; inUse && (d.Alive || r.repairer.downtime(d.ID) < r.repairer.repairAfter()) {
 			storing[d.Node] = true
 		}
 	}
@@ -318,7 +355,7 @@ func (r *Repairer) assignedGroups() []uint32 {
 const maxMetadataScrubs = 8
 
 // scrubMetadata verifies the metadata on this node's drives and reports whether it succeeded.
-func (r *Repairer) scrubMetadata(ctx context.Context) bool {
+func (r *scrubber) scrubMetadata(ctx context.Context) bool {
 	var tasks errgroup.Group
 	tasks.SetLimit(maxMetadataScrubs)
 	for _, drive := range r.cfg.LocalDrives() {

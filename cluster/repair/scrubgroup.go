@@ -17,7 +17,7 @@ import (
 )
 
 // scrubGroup scrubs the data of one group, starting at pos, and queues any damaged data for repair.
-func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) error {
+func (r *scrubber) scrubGroup(ctx context.Context, pos *scrubPosition, reportProgress func(part float64)) error {
 	group, share := pos.Group, 1.0
 	if pos.Deep && r.cfg.ReadObjects != nil {
 		share = 0.5
@@ -28,14 +28,14 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 	tasks.SetLimit(r.cfg.concurrency)
 	flush := func() error {
 		_ = tasks.Wait()
-		return r.queueReports(ctx, group)
+		return r.repairer.queueReports(ctx, group)
 	}
 	readShards := func(d *metapb.DataRecord) {
 		intact, decided := r.scrubData(ctx, d)
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if !intact {
-			r.reported[id.Data(d.DataId)] = struct{}{}
+			r.repairer.reported[id.Data(d.DataId)] = struct{}{}
 		}
 		if !decided && len(undecided) < maxInconclusive {
 			undecided = append(undecided, d)
@@ -85,7 +85,7 @@ func (r *Repairer) scrubGroup(ctx context.Context, pos *scrubPosition, reportPro
 		if d = r.reloadRecord(ctx, d); d != nil {
 			if ref, refErr := shardmove.RefFromRecord(d); refErr != nil {
 				continue
-			} else if found, checkErr := r.checkAllShards(ctx, ref); checkErr != nil || found.tooFewToCompare {
+			} else if found, checkErr := r.repairer.checkAllShards(ctx, ref); checkErr != nil || found.tooFewToCompare {
 				continue
 			}
 		}
@@ -100,7 +100,7 @@ const maxInconclusive = 10_000
 
 // estimateRecordsPerGroup estimates the number of data records in a group from the number of shards
 // on all drives. The result is at least 1.
-func (r *Repairer) estimateRecordsPerGroup() float64 {
+func (r *scrubber) estimateRecordsPerGroup() float64 {
 	view, shards := r.driveSet().View, int64(0)
 	for i := range view.Drives {
 		shards += view.Drives[i].Status.Shards
@@ -110,7 +110,7 @@ func (r *Repairer) estimateRecordsPerGroup() float64 {
 
 // reloadRecord returns the current version of a data record, or nil if the data has been deleted.
 // Shards can be moved or deleted during a scrub.
-func (r *Repairer) reloadRecord(ctx context.Context, rec *metapb.DataRecord) *metapb.DataRecord {
+func (r *scrubber) reloadRecord(ctx context.Context, rec *metapb.DataRecord) *metapb.DataRecord {
 	a, err := r.cfg.Metadata.Query(ctx, groupOfRecord(rec), &metapb.Query{Op: &metapb.Query_GetData{GetData: &metapb.GetData{DataIds: [][]byte{rec.DataId}}}})
 	switch {
 	case err != nil: // fall back to the known record
@@ -124,7 +124,7 @@ func (r *Repairer) reloadRecord(ctx context.Context, rec *metapb.DataRecord) *me
 // scrubData reads and compares the shards of a data ID. The intact result is false if a shard needs
 // to be rebuilt. The conclusive result is false if the shards are inconsistent and the corrupt ones
 // cannot be identified.
-func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intact, conclusive bool) {
+func (r *scrubber) scrubData(ctx context.Context, rec *metapb.DataRecord) (intact, conclusive bool) {
 	var (
 		ref   fanout.Ref
 		found checkResult
@@ -135,7 +135,7 @@ func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 			r.cfg.Logger.Error("invalid data record", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
 			return true, true
 		}
-		if found, err = r.checkAllShards(ctx, ref); ctx.Err() != nil {
+		if found, err = r.repairer.checkAllShards(ctx, ref); ctx.Err() != nil {
 			return true, true
 		}
 		if err == nil && len(found.bad) == 0 {
@@ -169,12 +169,12 @@ func (r *Repairer) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 	// There is no need to queue data that is waiting for a target drive, because it is found again
 	// when a drive is added. Data on a retired drive must be queued, because no other scan would
 	// find it.
-	return len(found.bad) == 0 || len(found.bad) == r.countUnplaceable(rec) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
+	return len(found.bad) == 0 || len(found.bad) == r.repairer.countUnplaceable(rec) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
 }
 
 // reportInconsistent logs an error for data whose shards are inconsistent, and marks the data as
 // suspect so that readers check it.
-func (r *Repairer) reportInconsistent(data id.Data, err error) {
+func (r *shared) reportInconsistent(data id.Data, err error) {
 	r.cfg.MarkSuspect(data)
 	r.cfg.Logger.Error("cannot identify the corrupt shards: too few shards remain; run \"holdfast admin scrub start --deep\" or read the object with its encryption key",
 		"data", data, "error", err)

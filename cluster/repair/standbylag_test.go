@@ -22,7 +22,7 @@ func TestGarbageIsKeptWhileStandbysLag(t *testing.T) {
 		for _, lag := range []time.Duration{time.Hour, time.Second} {
 			w.repair.cfg.StandbyLag = func(uint32) time.Duration { return lag }
 			for _, g := range w.repair.ledGroups() {
-				_, err := w.repair.reapGroup(t.Context(), g)
+				_, err := w.repair.reaper.reapGroup(t.Context(), g)
 				must(t, err)
 			}
 			if n := len(w.shards(w.drives[0])); (n > 0) != (lag == time.Hour) {

@@ -3,15 +3,16 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -40,24 +41,30 @@ type suspectedOrphan struct {
 	shard node.Shard
 }
 
-func (r *Repairer) sweepLoop(ctx context.Context) {
+// sweeper deletes the orphan shards on the local drives.
+type sweeper struct{ *shared }
+
+func (r sweeper) job() jobs.Job {
 	var suspects map[suspectedOrphan]struct{}
-	// Add jitter so that nodes started together do not sweep at the same time.
-	pause := rand.N(sweepInterval)
-	for wait.SleepOrWake(ctx, pause, nil) {
-		suspects = r.sweep(ctx, suspects)
-		pause = sweepInterval
+	step := func(ctx context.Context) (err error) {
+		suspects, err = r.sweep(ctx, suspects)
+		return err
+	}
+	return jobs.Job{
+		Name: "sweep", Unit: "shard", Scope: jobs.Node, Interval: sweepInterval,
+		// Add jitter so that nodes started together do not sweep at the same time.
+		Start: func(uint32) jobs.Task { return jobs.Task{Step: step, Delay: rand.N(sweepInterval)} },
 	}
 }
 
 // sweep runs one round of the orphan sweep and returns the suspected orphans for the next round. It
 // first rechecks the suspects from the previous round, and then continues to scan the local drives
-// for unreferenced shards.
+// for unreferenced shards. It continues after an error, and returns the last one.
 //
 // A shard that is unreferenced in both checks is an orphan. Orphans remain when a write fails
 // before its commit, or when a drive was offline. The time between the checks is far longer than
 // the gap between a write's last shard and its commit.
-func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]struct{}) map[suspectedOrphan]struct{} {
+func (r sweeper) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]struct{}) (_ map[suspectedOrphan]struct{}, failure error) {
 	found, again := map[suspectedOrphan]struct{}{}, map[driveGroup][]node.Shard{}
 	for s := range prevSuspects {
 		key := driveGroup{s.drive, s.shard.Data.Group()}
@@ -76,44 +83,45 @@ func (r *Repairer) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]s
 				}
 			}
 		}
-		if err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("cannot delete orphan shards; will retry in the next sweep round", "drive", key.drive, "group", key.group, "error", err)
+		if err != nil {
+			failure = fmt.Errorf("delete orphan shards on drive %s: %w", key.drive, err)
 		}
 	}
 	local := r.cfg.LocalDrives()
 	for _, drive := range local {
 		d := drive.Status().ID
-		if err := r.sweepDrive(ctx, d, sweepRoundDuration/time.Duration(len(local)), found); err != nil && ctx.Err() == nil {
-			r.cfg.Logger.Debug("cannot sweep a drive for orphan shards; will retry in the next sweep round", "drive", d, "error", err)
+		if err := r.sweepDrive(ctx, d, sweepRoundDuration/time.Duration(len(local)), found); err != nil {
+			failure = fmt.Errorf("drive %s: %w", d, err)
 		}
 	}
-	return found
+	return found, failure
 }
 
 // throttleSweep is called after a query for numShards shards. It sleeps long enough to keep the
 // rate within sweepShardsPerSecond.
 func throttleSweep(ctx context.Context, numShards int) error {
+	jobs.Advance(ctx, numShards)
 	if numShards == pageSize {
-		wait.SleepOrWake(ctx, pageSize*time.Second/sweepShardsPerSecond, nil)
+		return jobs.Pace(ctx, pageSize*time.Second/sweepShardsPerSecond)
 	}
 	return ctx.Err()
 }
 
 // sweepDrive continues to scan the shards of a drive in ascending order, and adds unreferenced
 // shards to the suspects set. It stops when the set is full or the time budget is used up.
-func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, suspects map[suspectedOrphan]struct{}) error {
+func (r sweeper) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, suspects map[suspectedOrphan]struct{}) error {
 	drive, ok := r.cfg.Drives.Drive(d)
 	if !ok || drive.Status().Out {
 		return nil
 	}
-	name := "sweep-" + d.String()
-	pos, err := loadPosition[sweepPosition](ctx, r.cfg.Metadata, name)
+	position := newPosition[sweepPosition](r.cfg.Metadata, "sweep-"+d.String())
+	pos, err := position.Load(ctx)
 	if err != nil {
 		return err
 	}
 	defer func(saved sweepPosition) {
 		if pos != saved {
-			r.savePosition(ctx, name, pos)
+			position.Save(ctx, pos)
 		}
 	}(pos)
 	capacity := maxSuspects
@@ -144,7 +152,7 @@ func (r *Repairer) sweepDrive(ctx context.Context, d id.Drive, budget time.Durat
 
 // collectSuspects adds the unreferenced shards in a page from drive d to the suspects set. This is
 // the first of the two checks that precede the deletion of an orphan.
-func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, suspects map[suspectedOrphan]struct{}) error {
+func (r sweeper) collectSuspects(ctx context.Context, d id.Drive, page []node.Spec, suspects map[suspectedOrphan]struct{}) error {
 	byGroup := map[uint32][]node.Shard{}
 	for _, s := range page {
 		if g := s.Data.Group(); g != 0 && g <= r.cfg.Metadata.Groups() { // never touch shards of unknown groups
@@ -165,7 +173,7 @@ func (r *Repairer) collectSuspects(ctx context.Context, d id.Drive, page []node.
 
 // deleteOrphans performs the second check on suspected orphans, and deletes those that are still
 // unreferenced.
-func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, suspects []node.Shard) error {
+func (r sweeper) deleteOrphans(ctx context.Context, d id.Drive, group uint32, suspects []node.Shard) error {
 	orphans, err := r.unreferencedShards(ctx, d, group, suspects)
 	if err == nil {
 		orphans, err = r.existingShards(ctx, d, orphans)
@@ -201,7 +209,7 @@ func (r *Repairer) deleteOrphans(ctx context.Context, d id.Drive, group uint32, 
 
 // unreferencedShards filters the given shards of drive d, and returns the ones that no record in
 // the group references.
-func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (unreferenced []node.Shard, err error) {
+func (r sweeper) unreferencedShards(ctx context.Context, d id.Drive, group uint32, shards []node.Shard) (unreferenced []node.Shard, err error) {
 	records, err := shardmove.LookupRecords(ctx, r.cfg.Metadata, group, shards)
 	if err != nil {
 		return nil, err
@@ -217,7 +225,7 @@ func (r *Repairer) unreferencedShards(ctx context.Context, d id.Drive, group uin
 // mayBeLastCopy reports whether s may be needed to recover its data. That is the case if rec
 // references no other copy of s, and fewer than k of the shards in rec can be found. A group that
 // was revived from stale state can reference shards that have since been moved or re-encoded.
-func (r *Repairer) mayBeLastCopy(ctx context.Context, rec *metapb.DataRecord, s node.Shard) bool {
+func (r sweeper) mayBeLastCopy(ctx context.Context, rec *metapb.DataRecord, s node.Shard) bool {
 	if rec.GetPlacement() == nil {
 		return false
 	}
@@ -246,7 +254,7 @@ func (r *Repairer) mayBeLastCopy(ctx context.Context, rec *metapb.DataRecord, s 
 // existingShards filters the given shards, and returns the ones that still exist on drive d. Many
 // suspected orphans are already gone, because moves and failed writes try to clean up after
 // themselves.
-func (r *Repairer) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (existing []node.Shard, err error) {
+func (r sweeper) existingShards(ctx context.Context, d id.Drive, shards []node.Shard) (existing []node.Shard, err error) {
 	for _, s := range shards {
 		_, err := r.coordinator().Stat(ctx, d, s)
 		if err == nil || kind.Is(err, kind.Corrupt) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"holdfast/internal/wait"
+	"holdfast/cluster/jobs"
 )
 
 // scrubSpeedMargin is how much faster than strictly necessary a scrub reads by default. The margin
@@ -13,7 +13,7 @@ const scrubSpeedMargin = 2
 
 // driveScrubRate returns how many bytes per second a scrub may read from each drive. Unless an
 // operator has set a rate, it is high enough to read the fullest drive in half the scrub interval.
-func (r *Repairer) driveScrubRate() int64 {
+func (r *scrubber) driveScrubRate() int64 {
 	view := r.driveSet().View
 	if rate := view.Settings.GetScrubBytesPerSecond(); rate > 0 {
 		return int64(rate)
@@ -28,20 +28,14 @@ func (r *Repairer) driveScrubRate() int64 {
 // scrubRate returns how many bytes per second this node's scrub may read from all drives in the
 // cluster. The rate is proportional to the number of local drives. When all nodes scrub, each drive
 // is therefore read at driveScrubRate.
-func (r *Repairer) scrubRate() float64 {
+func (r *scrubber) scrubRate() float64 {
 	return float64(r.driveScrubRate()) * float64(max(1, len(r.cfg.LocalDrives())))
 }
 
 // throttleScrub sleeps for the time needed to read the given number of bytes at scrubRate, and then
 // for as long as the scrub is paused.
-func (r *Repairer) throttleScrub(ctx context.Context, bytes float64) {
-	wait.SleepOrWake(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second)), nil)
-	r.waitWhileScrubPaused(ctx)
-}
-
-func (r *Repairer) waitWhileScrubPaused(ctx context.Context) {
-	for r.driveSet().View.Settings.GetScrubPaused() && wait.SleepOrWake(ctx, pollInterval, nil) { //nolint:revive // the condition sleeps
-	}
+func (r *scrubber) throttleScrub(ctx context.Context, bytes float64) {
+	_ = jobs.Pace(ctx, time.Duration(bytes/r.scrubRate()*float64(time.Second))) // the callers check ctx
 }
 
 // throttledSink is an io.Writer that discards the object data read by a deep scrub. Each write

@@ -3,12 +3,14 @@ package importer
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"holdfast/cluster/jobs"
 	"holdfast/exchange/client"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -82,24 +84,24 @@ func (s *BucketState) abortVerification(job *Job, failures ...Failure) {
 // IsEmpty reports whether the remaining versions have been counted and none were found.
 func (r *Remaining) IsEmpty() bool { return r != nil && r.Versions+r.Customer == 0 }
 
-// waitForNextBackfill returns true if all data has been copied. Otherwise it waits until the next
-// backfill round is due and returns false.
-func (r *jobRunner) waitForNextBackfill(ctx context.Context, source string) (done bool) {
-	pause := max(r.i.cfg.PassInterval, recountDelayFactor*r.countDuration)
+// scheduleBackfill sets the time of the next backfill round. It returns jobs.ErrDone if all data has
+// been copied, and an error if some data could not be copied.
+func (r *jobRunner) scheduleBackfill(ctx context.Context, source string) error {
+	jobs.RunAgainIn(ctx, max(r.i.cfg.PassInterval, recountDelayFactor*r.countDuration))
 	r.countDuration = 0
-	moved, err := r.i.loadBucketStates(ctx, source)
+	states, err := r.i.loadBucketStates(ctx, source)
 	if err != nil {
-		r.sleep(ctx, pause)
-		return false
+		return err
 	}
-	done = true
-	for _, m := range moved {
-		done = done && m.Remaining.IsEmpty()
+	result := jobs.ErrDone
+	for _, s := range states {
+		if s.Remaining != nil && len(s.Remaining.Failures) > 0 {
+			return fmt.Errorf("bucket %s: %s", s.Bucket, s.Remaining.Failures[0].Reason)
+		} else if !s.Remaining.IsEmpty() {
+			result = nil
+		}
 	}
-	if !done {
-		r.sleep(ctx, pause)
-	}
-	return done
+	return result
 }
 
 // backfill copies the data of all versions that were imported without it. It skips SSE-C objects
@@ -172,6 +174,7 @@ func (b *backfiller) start(ctx context.Context, e *object.VersionEntry) {
 			return err
 		}
 		b.recordResult(e, err)
+		jobs.Advance(ctx, 1)
 		return nil
 	})
 }

@@ -6,16 +6,17 @@ import (
 	"crypto/rand"
 	"io"
 	"log/slog"
+	"maps"
 	"net/http"
-	"sync"
+	"slices"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/secret"
-	"holdfast/meta"
 	"holdfast/meta/documents"
 )
 
@@ -25,8 +26,7 @@ type Config struct {
 	Engine Engine
 	// Metadata stores sources and jobs. Required.
 	Metadata documents.Group
-	// Groups is used to check whether this node leads the system group. Jobs run only on the
-	// leader. If Groups is nil, this node never runs jobs.
+	// Groups is ignored, because the job runner follows the leadership.
 	Groups interface{ IsLeader(group uint32) bool }
 	// S3 is the S3 API handler of this process, and Root holds the root user's credentials. Both
 	// are required.
@@ -72,7 +72,7 @@ type Importer struct {
 	fetcher
 }
 
-// New returns an Importer. Call Run to start its jobs.
+// New returns an Importer. Pass its Job to a jobs.Runner to start the imports.
 func New(cfg Config) (*Importer, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -84,75 +84,50 @@ func New(cfg Config) (*Importer, error) {
 	return &Importer{cfg: cfg, local: client.NewLocal(cfg.S3, cfg.Root, cfg.Region), box: box, fetcher: newFetcher()}, nil
 }
 
-// Run runs the import jobs whenever this node leads the system group. It returns when ctx is done.
-func (i *Importer) Run(ctx context.Context) {
-	if i.cfg.Groups == nil {
-		return
-	}
-	runs := map[string]*jobRunner{}
-	var leaderSince time.Time // zero while this node is not the leader
-	var all sync.WaitGroup
-	defer all.Wait()
-	tick := time.NewTicker(i.cfg.PollInterval)
-	defer tick.Stop()
-	for {
-		var jobs []Job
-		switch leads := i.cfg.Groups.IsLeader(meta.SystemGroup); {
-		case !leads:
-			leaderSince = time.Time{}
-		case leaderSince.IsZero():
-			leaderSince = time.Now()
-		case time.Since(leaderSince) >= leaderGracePolls*i.cfg.PollInterval:
-			jobs = i.loadJobs(ctx)
-		}
-		active := map[string]bool{}
-		for _, j := range jobs {
-			if j.State != Copying && j.State != Switching && !i.hasWorkAfterSwitch(ctx, &j) {
-				continue
-			}
-			active[j.Source] = true
-			if r := runs[j.Source]; r != nil {
-				r.updateJob(j)
-				continue
-			}
-			r := &jobRunner{i: i, name: j.Source, done: make(chan struct{}), wake: make(chan struct{}, 1)}
-			r.updateJob(j)
-			runs[j.Source] = r
-			all.Go(func() { r.loop(ctx) })
-		}
-		for name, r := range runs {
-			if !active[name] {
-				r.stop()
-			}
-			select {
-			case <-r.done:
-				delete(runs, name)
-			default:
-			}
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+// Job returns the background job that runs the imports on the leader of the system group.
+func (i *Importer) Job() jobs.Job {
+	return jobs.Job{
+		Name: "import", Unit: "version", Scope: jobs.SystemGroup, Interval: i.cfg.PollInterval, StallAfter: stallAfter,
+		Start: func(uint32) jobs.Task {
+			runners := map[string]*jobRunner{}
+			step := func(ctx context.Context) error { return i.superviseImports(ctx, runners) }
+			return jobs.Task{Step: step, Delay: leaderGracePolls * i.cfg.PollInterval}
+		},
 	}
 }
+
+// stallAfter is how long an import may make no progress. It is long because progress is reported
+// only after a whole key has been copied.
+const stallAfter = 6 * time.Hour
 
 // leaderGracePolls is the number of poll intervals that a new leader waits before it starts jobs.
 // The delay gives the previous leader time to stop its own jobs.
 const leaderGracePolls = 5
 
-// loadJobs returns all import jobs. On an error or timeout it returns an empty list, which causes
-// Run to stop all running jobs. This is intentional, because another node may have become the
-// leader.
-func (i *Importer) loadJobs(ctx context.Context) []Job {
-	ctx, cancel := context.WithTimeout(ctx, 2*i.cfg.PollInterval+time.Second)
+// superviseImports runs a subtask for each import that has work to do, and passes changes on to it.
+// If the imports cannot be read, it stops all subtasks, because another node may have become the
+// leader. runners holds the most recent runner of each source.
+func (i *Importer) superviseImports(ctx context.Context, runners map[string]*jobRunner) error {
+	reading, cancel := context.WithTimeout(ctx, 2*i.cfg.PollInterval+time.Second)
 	defer cancel()
-	jobs, err := documents.Read[Job](ctx, i.cfg.Metadata, jobCollection)
-	if err != nil {
-		i.cfg.Logger.Debug("cannot read import jobs", "error", err)
+	all, err := documents.Read[Job](reading, i.cfg.Metadata, jobCollection)
+	active := map[string]Job{}
+	for _, j := range all {
+		if j.State == Copying || j.State == Switching || i.hasWorkAfterSwitch(ctx, &j) {
+			active[j.Source] = j
+			if r := runners[j.Source]; r != nil {
+				r.updateJob(j)
+			}
+		}
 	}
-	return jobs
+	jobs.Supervise(ctx, slices.Collect(maps.Keys(active)), func(source string) jobs.Task {
+		i.cfg.Logger.Info("running import on this node", "source", source)
+		r := &jobRunner{i: i, wake: make(chan struct{}, 1), job: active[source]}
+		r.limit.Rate = func() int64 { return r.currentJob().Rate }
+		runners[source] = r
+		return jobs.Task{Step: r.step, Wake: r.wake}
+	})
+	return err
 }
 
 // hasWorkAfterSwitch reports whether a job in the Switched state still needs to copy data or run a

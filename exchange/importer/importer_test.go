@@ -22,8 +22,10 @@ import (
 	"github.com/minio/minio-go/v7/pkg/tags"
 
 	"holdfast/api/s3"
+	"holdfast/cluster/jobs"
 	"holdfast/exchange/importer"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/jobstest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
 	"holdfast/seal/kms"
@@ -70,7 +72,7 @@ func (l *fakeLeader) IsLeader(uint32) bool { return l.Load() }
 func (s *store) startImporter(t *testing.T, leads *fakeLeader, edit ...func(*importer.Config)) *importer.Importer {
 	t.Helper()
 	cfg := importer.Config{
-		Engine: s.Engine, Metadata: s.Meta, Groups: leads, S3: s.API, Root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, Secret: s.Secret, Users: s.Access,
+		Engine: s.Engine, Metadata: s.Meta, S3: s.API, Root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, Secret: s.Secret, Users: s.Access,
 		CheckMasterKey: func(ctx context.Context, keyID string) error { return kms.CheckKey(ctx, s.Keys, kms.Names{}, keyID) },
 		PassInterval:   10 * time.Millisecond, PollInterval: 5 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
@@ -82,7 +84,7 @@ func (s *store) startImporter(t *testing.T, leads *fakeLeader, edit ...func(*imp
 	s.Engine.SetOrigins(i)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	work.Go(func() { i.Run(ctx) })
+	work.Go(func() { jobs.New(jobstest.Leader(leads.IsLeader), cfg.Logger).Run(ctx, i.Job()) })
 	work.Go(func() { i.RunFetchWorkers(ctx) })
 	t.Cleanup(func() { cancel(); work.Wait() })
 	return i

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/exchange/client"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
@@ -27,20 +28,17 @@ const (
 // jobRunner runs one import job on this node.
 type jobRunner struct {
 	i             *Importer
-	name          string // name of the source
-	done          chan struct{}
 	source        *Source
 	from          *remote
 	local         *client.Client // local S3 API, authenticated as the bucket owner
-	limit         limiter
+	limit         jobs.RateLimiter
 	countDuration time.Duration // time spent counting stubs since the last pause
 	userExport    *userExport   // nil until a bucket policy refers to a user or role
-	wake          chan struct{} // interrupts sleep when the job changes
+	wake          chan struct{} // starts the next round when the job changes
 
-	mu      sync.Mutex
-	job     Job
-	cancel  context.CancelFunc // cancels the current round
-	stopped bool
+	mu     sync.Mutex
+	job    Job
+	cancel context.CancelFunc // cancels the current round
 }
 
 // updateJob replaces the runner's job with j. If necessary, it interrupts the current round of
@@ -50,88 +48,64 @@ func (r *jobRunner) updateJob(j Job) {
 	defer r.mu.Unlock()
 	if (j.State == Switching && !j.SwitchRequestedAt.Equal(r.job.SwitchRequestedAt) || len(j.Buckets) < len(r.job.Buckets)) && r.cancel != nil {
 		r.cancel() // start the final pass immediately, or stop writing to a skipped bucket
+		wait.Signal(r.wake)
 	}
 	if !j.VerifyRequestedAt.Equal(r.job.VerifyRequestedAt) || len(j.Buckets) > len(r.job.Buckets) {
 		wait.Signal(r.wake)
 	}
 	r.job = j
-	r.limit.setRate(j.Rate)
 }
 
-// sleep pauses between passes. It returns early if an operator changes the job.
-func (r *jobRunner) sleep(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-r.wake:
-	case <-ctx.Done():
-	}
-}
-
-func (r *jobRunner) stop() {
+func (r *jobRunner) currentJob() Job {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.stopped = true
-	if r.cancel != nil {
-		r.cancel()
-	}
+	return r.job
 }
 
 // beginRound starts a round, which consists of one pass over each bucket. It returns the current
 // job and a context for the round. The context is canceled if a change to the job makes the round
-// obsolete. The last result is false if the runner has been stopped.
-func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, context.CancelFunc, bool) {
+// obsolete.
+func (r *jobRunner) beginRound(ctx context.Context) (Job, context.Context, context.CancelFunc) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	select {
+	case <-r.wake: // this round already includes the change
+	default:
+	}
 	ctx, r.cancel = context.WithCancel(ctx)
-	return r.job, ctx, r.cancel, !r.stopped
+	return r.job, ctx, r.cancel
 }
 
-// loop runs passes over all buckets repeatedly until the job finishes or is stopped.
-func (r *jobRunner) loop(ctx context.Context) {
-	defer close(r.done)
-	log := r.i.cfg.Logger.With("source", r.name)
-	log.Info("running import on this node")
-	for ctx.Err() == nil {
-		job, round, cancel, ok := r.beginRound(ctx)
-		if !ok {
-			cancel()
-			return
-		}
-		failed, err := int64(0), error(nil)
-		// Do not run a pass once the buckets are being made writable, because it would overwrite
-		// objects written by clients.
-		if !job.isOpeningBuckets() {
-			failed, err = r.runRound(round, &job)
-		}
-		switch {
-		case err == nil && job.State == Switched:
-			if r.waitForNextBackfill(round, job.Source) {
-				cancel()
-				return
-			}
-		case round.Err() != nil:
-		case err != nil:
-			log.Warn("cannot finish the import pass; will retry", "error", err)
-			r.sleep(round, r.i.cfg.PassInterval)
-		case job.State == Switching && (failed == 0 || job.Force):
-			if err := r.completeSwitch(round, &job); err != nil {
-				log.Warn("cannot switch imported buckets to this cluster; will retry", "error", err)
-				_ = wait.Sleep(round, initialBackoff)
-				break
-			}
-			log.Info("imported buckets now accept writes")
-			cancel()
-			return
-		case job.State == Switching:
-			log.Warn("cannot complete the import because some objects cannot be copied", "keys", failed)
-			r.sleep(round, r.i.cfg.PassInterval)
-		default:
-			r.sleep(round, r.i.cfg.PassInterval)
-		}
-		cancel()
+// step runs one round, and completes the switch after a final pass.
+func (r *jobRunner) step(ctx context.Context) (err error) {
+	job, ctx, cancel := r.beginRound(ctx)
+	defer cancel()
+	jobs.RunAgainIn(ctx, r.i.cfg.PassInterval)
+	var failed int64
+	// Do not run a pass once the buckets are being made writable, because it would overwrite
+	// objects written by clients.
+	if !job.isOpeningBuckets() {
+		failed, err = r.runRound(ctx, &job)
 	}
+	switch {
+	case ctx.Err() != nil:
+		return jobs.ErrInterrupted
+	case err != nil:
+	case job.State == Switched:
+		err = r.scheduleBackfill(ctx, job.Source)
+	case job.State == Switching && (failed == 0 || job.Force):
+		jobs.RunAgainIn(ctx, initialBackoff)
+		if err = r.completeSwitch(ctx, &job); err == nil {
+			r.i.cfg.Logger.Info("imported buckets now accept writes", "source", job.Source)
+			return jobs.ErrDone
+		}
+	case failed > 0:
+		err = fmt.Errorf("cannot copy %d of the keys; see \"holdfast admin import status\"", failed)
+	}
+	if err != nil {
+		return fmt.Errorf("source %s: %w", job.Source, err)
+	}
+	return nil
 }
 
 // connect reloads the source definition and replaces the connection.
@@ -206,9 +180,8 @@ func (r *jobRunner) retryWhileUnavailable(ctx context.Context, state *BucketStat
 		if !errors.Is(err, client.ErrUnavailable) || n == maxAttempts {
 			return err
 		}
-		_ = wait.Sleep(ctx, wait.Backoff(n, initialBackoff, maxBackoff))
-		if ctx.Err() != nil {
-			return ctx.Err()
+		if err := wait.Sleep(ctx, wait.Backoff(n, initialBackoff, maxBackoff)); err != nil {
+			return err
 		}
 	}
 }
@@ -240,10 +213,16 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 		return err
 	}
 	before := state.Current
+	defer jobs.SetProgress(ctx, 0, 0)
 	err = c.runPass(ctx, &state.Current, job.Parallel, func(p Pass) {
 		state.Current = p
 		state.Versions, state.Bytes = state.Versions+p.Versions-before.Versions, state.Bytes+p.Bytes-before.Bytes
 		before = p
+		if state.Total.Complete {
+			jobs.SetProgress(ctx, p.Seen, max(p.Seen, state.Total.Versions))
+		} else {
+			jobs.SetProgress(ctx, p.Seen, 0)
+		}
 		r.saveProgress(ctx, state)
 	})
 	if err != nil {
@@ -264,7 +243,7 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 
 func (r *jobRunner) newCopier(ctx context.Context, job *Job, state *BucketState) (*copier, error) {
 	b, err := r.i.cfg.Engine.HeadBucket(ctx, state.Bucket)
-	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.limit.wait, verify: state.Current.FullVerify,
+	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.throttle, verify: state.Current.FullVerify,
 		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock}, err
 }
 
@@ -286,7 +265,8 @@ func (s *BucketState) needsVerification(job *Job) bool {
 	if job.VerifyRequestedAt.IsZero() || !slices.Contains(job.Buckets, s.Bucket) {
 		return false
 	}
-	return s.Verified == nil || s.Verified.Began.Before(job.VerifyRequestedAt) || job.State == Switching && s.Verified.SwitchRequestedAt.Equal(job.SwitchRequestedAt) && s.Verified.Failed > 0
+	return s.Verified == nil || s.Verified.Began.Before(job.VerifyRequestedAt) ||
+		job.State == Switching && s.Verified.SwitchRequestedAt.Equal(job.SwitchRequestedAt) && s.Verified.Failed > 0
 }
 
 // preparePass aborts stale uploads, imports the bucket settings and checks permissions. It does
@@ -330,39 +310,16 @@ func (r *jobRunner) saveProgress(ctx context.Context, state *BucketState) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), saveTimeout)
 	defer cancel()
 	if err := r.i.saveBucketState(ctx, state); err != nil {
-		r.i.cfg.Logger.Debug("cannot save import progress", "bucket", state.Bucket, "error", err)
+		jobs.Warn(ctx, fmt.Errorf("save the progress of bucket %s: %w", state.Bucket, err))
 	}
 }
 
-// limiter limits the copy rate in bytes per second.
-type limiter struct {
-	mu        sync.Mutex
-	rate      int64     // bytes per second; 0 means unlimited
-	nextStart time.Time // earliest start of the next transfer
-}
-
-func (l *limiter) setRate(rate int64) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.rate = rate
-}
-
-// wait blocks until a transfer of n bytes may start.
-func (l *limiter) wait(ctx context.Context, n int64) error {
-	l.mu.Lock()
-	if l.rate == 0 {
-		l.mu.Unlock()
+// throttle blocks until a transfer may start under the job's rate limit. A transfer waits only for
+// the bytes of earlier transfers, because its connection to the source is already open.
+func (r *jobRunner) throttle(ctx context.Context, bytes int64) error {
+	rate := r.currentJob().Rate
+	if rate == 0 {
 		return ctx.Err()
 	}
-	now := time.Now()
-	if l.nextStart.Before(now) {
-		l.nextStart = now
-	}
-	delay := l.nextStart.Sub(now)
-	l.nextStart = l.nextStart.Add(time.Duration(float64(n) / float64(l.rate) * float64(time.Second)))
-	l.mu.Unlock()
-	if delay > 0 {
-		_ = wait.Sleep(ctx, delay)
-	}
-	return ctx.Err()
+	return jobs.Pace(ctx, r.limit.Reserve(int(bytes))-time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/internal/wait"
 )
 
@@ -40,7 +41,7 @@ func (r *jobRunner) completeSwitch(ctx context.Context, finalPassJob *Job) error
 		if err == nil || ctx.Err() != nil {
 			return err
 		}
-		r.i.cfg.Logger.Warn("cannot enable writes on all imported buckets; will retry", "source", job.Source, "error", err)
+		jobs.Fail(ctx, fmt.Errorf("source %s: enable writes: %w", job.Source, err))
 		_ = wait.Sleep(ctx, initialBackoff)
 	}
 }
@@ -73,7 +74,7 @@ func (r *jobRunner) openBucket(ctx context.Context, state *BucketState) error {
 		return err
 	}
 	err = r.retryWhileUnavailable(ctx, state, func() error { return r.importFinalSettings(ctx, state) })
-	if err != nil && r.isForced() && ctx.Err() == nil {
+	if err != nil && r.currentJob().Force && ctx.Err() == nil {
 		state.Settings, err = union(state.Settings, []string{fmt.Sprintf("lifecycle, notification, logging, replication or quota: %v", err)}), nil
 	}
 	if err != nil {
@@ -84,12 +85,4 @@ func (r *jobRunner) openBucket(ctx context.Context, state *BucketState) error {
 		return err
 	}
 	return r.i.allowWrites(ctx, state.Bucket, nil)
-}
-
-// isForced reports whether the operator has asked to switch even if some keys or settings cannot be
-// copied.
-func (r *jobRunner) isForced() bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.job.Force
 }

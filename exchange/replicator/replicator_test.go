@@ -23,10 +23,12 @@ import (
 
 	"holdfast/api/s3"
 	"holdfast/api/s3/authz"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/client"
 	"holdfast/exchange/replicator"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/testsupport/jobstest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
@@ -134,7 +136,7 @@ func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 		log := slog.New(slog.NewTextHandler(t.Output(), nil))
 		s.peer = replicator.NewPeer(s.Engine, s.Meta, "other", store, replicator.Permissions{CanDecrypt: s.canDecrypt, CheckAuthor: s.checkAuthor}, log)
 		s.ssecPeer = replicator.NewPeer(s.Engine, s.Meta, "other", store, replicator.Permissions{CheckAuthor: s.checkAuthor, SSEC: true}, log)
-		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Groups: s, Targets: fakeTargets{s}, PollInterval: 10 * time.Millisecond, StartDelay: time.Millisecond, Logger: log})
+		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Targets: fakeTargets{s}, PollInterval: 10 * time.Millisecond, StartDelay: time.Millisecond})
 		must(t, err)
 		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckInterval: 10 * time.Millisecond, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
 		must(t, err)
@@ -142,7 +144,7 @@ func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 		s.Meta.OnEvents(runner.NotifyApplied)
 		var work sync.WaitGroup
 		work.Go(func() { runner.Run(ctx) })
-		work.Go(func() { s.scanner.Run(ctx) })
+		work.Go(func() { jobs.New(jobstest.Leader(s.IsLeader), log).Run(ctx, s.scanner.Job()) })
 		t.Cleanup(func() { cancel(); work.Wait() })
 	}
 	// Existing objects must be replicated even if another target of the bucket has a large backlog.

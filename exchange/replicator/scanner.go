@@ -5,14 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"log/slog"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"holdfast/bucket/replication"
+	"holdfast/cluster/jobs"
 	"holdfast/internal/kind"
-	"holdfast/meta"
 	"holdfast/meta/documents"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -79,9 +79,6 @@ type Store interface {
 type ScannerConfig struct {
 	Store    Store
 	Metadata documents.Group
-	// Groups is used to check whether this node leads the system group. Scans run only on the
-	// leader. If Groups is nil, this node never runs scans.
-	Groups interface{ IsLeader(group uint32) bool }
 	// Targets is used to check that a target exists; its Find method returns "" for an unknown
 	// name. If Targets is nil, all targets are assumed to exist.
 	Targets interface {
@@ -93,7 +90,6 @@ type ScannerConfig struct {
 	// rules. The default is 5 s.
 	StartDelay time.Duration
 	Now        func() time.Time
-	Logger     *slog.Logger
 }
 
 // Scanner enqueues the existing versions of buckets for replication.
@@ -103,7 +99,7 @@ type Scanner struct {
 	lags map[string]time.Time // result of LagStartTimes for the scans running on this node
 }
 
-// NewScanner returns a Scanner. Call Run to start it.
+// NewScanner returns a Scanner. Pass its Job to a jobs.Runner to start it.
 func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if err := kind.Require("replicator", cfg, "Store", "Metadata"); err != nil {
 		return nil, err
@@ -113,7 +109,6 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	return &Scanner{cfg: cfg}, nil
 }
 
@@ -177,29 +172,24 @@ func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 	return err
 }
 
-// Run processes scans whenever this node leads the system group. It returns when ctx is done.
-func (s *Scanner) Run(ctx context.Context) {
-	tick := time.NewTicker(s.cfg.PollInterval)
-	defer tick.Stop()
-	for {
-		if s.cfg.Groups == nil || !s.cfg.Groups.IsLeader(meta.SystemGroup) {
-			s.recordLags(nil)
-		} else if err := s.runRound(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Warn("cannot finish the replication scan; will retry", "error", err)
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return
-		}
+// Job returns the job that processes the scans on the leader of the system group.
+func (s *Scanner) Job() jobs.Job {
+	task := jobs.Task{Step: s.runRound, Stop: func() { s.recordLags(nil) }}
+	return jobs.Job{
+		Name: "replication-scan", Unit: "version", Scope: jobs.SystemGroup, Interval: s.cfg.PollInterval,
+		Start: func(uint32) jobs.Task { return task },
 	}
 }
 
 // runRound advances every scan by one step.
 func (s *Scanner) runRound(ctx context.Context) error {
 	scans, err := s.Scans(ctx)
-	if err != nil || len(scans) == 0 {
+	if err != nil {
 		return err
+	}
+	defer reportProgress(ctx, scans)
+	if len(scans) == 0 {
+		return nil
 	}
 	events, err := s.cfg.Store.EventsStatus(ctx)
 	if err != nil {
@@ -208,12 +198,24 @@ func (s *Scanner) runRound(ctx context.Context) error {
 	var errs []error
 	for i := range scans {
 		// on conflict, the next round picks up the new scan
-		if err := s.processScan(ctx, &scans[i], events.Outboxes); !kind.Is(err, kind.Conflict) {
-			errs = append(errs, err)
+		if err := s.processScan(ctx, &scans[i], events.Outboxes); err != nil && !kind.Is(err, kind.Conflict) {
+			errs = append(errs, fmt.Errorf("bucket %s: %w", scans[i].Bucket, err))
 		}
 	}
 	s.recordLags(scans)
+	jobs.RunAgainIn(ctx, s.cfg.PollInterval) // a backoff would slow down the scans of the other buckets
 	return errors.Join(errs...)
+}
+
+// reportProgress reports the progress of the unfinished scans to the job runner.
+func reportProgress(ctx context.Context, scans []Scan) {
+	var done, total int64
+	for i := range scans {
+		if s := &scans[i]; s.Ended.IsZero() && s.Total > 0 {
+			done, total = done+s.Enqueued, total+max(s.Total, s.Enqueued+1) // the bucket may have grown
+		}
+	}
+	jobs.SetProgress(ctx, done, total)
 }
 
 // processScan updates the state of a scan and advances it if the outboxes have capacity.
@@ -310,6 +312,7 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 		}
 	}
 	scan.Enqueued += int64(len(page))
+	jobs.Advance(ctx, 0)
 	for i := range page {
 		scan.Bytes += page[i].Size
 	}
