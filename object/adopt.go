@@ -147,7 +147,7 @@ func (a *Adoption) configureOrdering(t *target) *metapb.Condition {
 // in the future, because object locks are evaluated against it.
 func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command, modifiedMs int64) {
 	cmd, modifiedMs = e.newCommand(t), a.Modified.UnixMilli()
-	if e.protocolLevel() < release.Replication {
+	if e.catalog.protocolLevel() < release.Replication {
 		cmd.NowMs = min(cmd.NowMs, modifiedMs)
 		return cmd, 0
 	}
@@ -201,18 +201,19 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 		checksum = newChecksumRequest(source.Algorithm)
 		checksum.Want = func() (string, error) { return source.Value, nil }
 	}
-	s, err := e.storeFromSource(ctx, &a.Parts[0], bodySpec{group: t.group, number: 1, contentMD5: want, checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
+	s, err := e.writer.storeFromSource(ctx, &a.Parts[0], bodySpec{group: t.group, number: 1, contentMD5: want, checksum: checksum,
+		objectKey: key, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
 	if err != nil {
 		return err
 	}
 	if s.part.Size != uint64(a.Size) {
-		e.discardShards(ctx, s.part)
+		e.writer.discardShards(ctx, s.part)
 		return sourceSizeMismatchError(int64(s.part.Size), a.Size)
 	}
 	m := newManifest(a.ID, a.Attributes, s.part)
 	m.Envelope = envelope
 	if m.Checksum, err = e.setObjectChecksum(&metapb.Checksum{Algorithm: checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, s.sum, key); err != nil {
-		e.discardShards(ctx, s.part)
+		e.writer.discardShards(ctx, s.part)
 		return err
 	}
 	return e.commitAdoption(ctx, t, a, m, cond)
@@ -221,25 +222,20 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 // commitAdoption commits the manifest of an object that is not multipart. It deletes the object's
 // shards if the commit is rejected.
 func (e *Engine) commitAdoption(ctx context.Context, t target, a *Adoption, m *metapb.Manifest, cond *metapb.Condition) error {
-	discard := func() {
-		for _, p := range m.Parts {
-			e.discardShards(ctx, p)
-		}
-	}
 	t, err := e.refreshEvents(ctx, t, a.Events)
 	if err != nil {
-		discard()
+		e.writer.discardShards(ctx, m.Parts...)
 		return err
 	}
 	m.Etag, m.ModifiedMs, m.Replication = a.ETag, a.Modified.UnixMilli(), a.replicationStatus(t)
 	t.admission = a.keyAdmission(nil)
 	cmd := e.newCommand(t)
-	if e.protocolLevel() >= release.Replication { // see the handling of Fill in package fsm
+	if e.catalog.protocolLevel() >= release.Replication { // see the handling of Fill in package fsm
 		cmd.Needs = max(cmd.Needs, uint32(a.requiredLevel()))
 	}
 	cmd.Op = &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: m, Condition: cond, Versioning: t.versioning, Fill: a.fill, Order: t.order}}
 	if _, err = e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd)); err != nil && definitelyFailed(err) {
-		discard()
+		e.writer.discardShards(ctx, m.Parts...)
 	}
 	return err
 }
@@ -249,39 +245,29 @@ func sourceSizeMismatchError(got, want int64) error {
 }
 
 // storeFromSource reads a part from its source and stores it.
-func (e *Engine) storeFromSource(ctx context.Context, p *AdoptedPart, spec bodySpec) (storedPart, error) {
+func (dw *dataWriter) storeFromSource(ctx context.Context, p *AdoptedPart, spec bodySpec) (storedPart, error) {
 	body, size, err := p.Open(ctx)
 	if err != nil {
 		return storedPart{}, err
 	}
 	defer body.Close()
 	spec.body, spec.size = body, size
-	s, err := e.storeBody(ctx, spec)
+	s, err := dw.storeBody(ctx, spec)
 	if err != nil {
 		return storedPart{}, err
 	}
-	return s, e.checkCommitDeadline(ctx, s)
+	return s, dw.keepOrDiscard(ctx, nil, s)
 }
 
 // adoptMultipart stores an object through a multipart upload, which preserves the part boundaries
 // of the source.
 func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
-	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
-	if err != nil {
-		return err
-	}
-	key, envelope, err := e.newAdoptionEnvelope(ctx, t, a)
-	if err != nil {
-		return err
-	}
+	u, key, err := e.createAdoptionUpload(ctx, t, a, AdoptionInitiator)
 	defer key.Zero()
-	u := e.newAdoptionUpload(a, upload, envelope, AdoptionInitiator)
-	t.admission = a.keyAdmission(nil)
-	cmd := e.newCommand(t)
-	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: u}}
-	if _, err := e.commit(ctx, t, cmd); err != nil {
+	if err != nil {
 		return err
 	}
+	t.admission = a.keyAdmission(nil)
 	if err := e.copyPartsAndComplete(ctx, t, a, u, key, cond); err != nil {
 		// Clean up the stored parts even if ctx is already done.
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), resolveOutcomeTimeout)
@@ -289,7 +275,7 @@ func (e *Engine) adoptMultipart(ctx context.Context, t target, a *Adoption, cond
 		cmd := e.newCommand(t)
 		cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
 		if _, abort := e.commit(ctx, t, cmd); abort != nil && !kind.Is(abort, kind.NoSuchUpload) {
-			e.cfg.Logger.Warn("cannot abort a temporary upload; abort it manually", "bucket", a.Bucket, "upload", upload, "error", abort)
+			e.cfg.Logger.Warn("cannot abort a temporary upload; abort it manually", "bucket", a.Bucket, "upload", id.Upload(u.UploadId), "error", abort)
 		}
 		return err
 	}
@@ -314,9 +300,17 @@ func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption
 	return e.completeAdoptionUpload(ctx, t, a, u, parts, key, cond)
 }
 
-// newAdoptionUpload returns the record of the multipart upload that receives the parts of an
-// adopted object.
-func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *metapb.Envelope, initiator string) *metapb.Upload {
+// createAdoptionUpload starts the multipart upload that receives the parts of an adopted object. The
+// caller must zero the returned key, also after an error.
+func (e *Engine) createAdoptionUpload(ctx context.Context, t target, a *Adoption, initiator string) (*metapb.Upload, *seal.ObjectKey, error) {
+	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
+	if err != nil {
+		return nil, nil, err
+	}
+	key, envelope, err := e.newAdoptionEnvelope(ctx, t, a)
+	if err != nil {
+		return nil, nil, err
+	}
 	u := &metapb.Upload{
 		UploadId: upload[:], VersionId: a.ID[:], Envelope: envelope, InitiatedMs: e.cfg.Now().UnixMilli(), Initiator: initiator,
 		Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Tags: a.Tags,
@@ -325,7 +319,11 @@ func (e *Engine) newAdoptionUpload(a *Adoption, upload id.Upload, envelope *meta
 	if source := e.adoptedChecksum(a); source != nil {
 		u.ChecksumAlgorithm, u.ChecksumType = source.Algorithm, source.Type
 	}
-	return u
+	t.admission = a.keyAdmission(nil)
+	cmd := e.newCommand(t)
+	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: u}}
+	_, err = e.commit(ctx, t, cmd)
+	return u, key, err
 }
 
 // completeAdoptionUpload creates the version from the parts of upload u.
@@ -402,7 +400,8 @@ func (e *Engine) adoptPart(ctx context.Context, t target, p *AdoptedPart, u *met
 	if err != nil {
 		return nil, nil, err
 	}
-	s, err := e.storeFromSource(ctx, p, bodySpec{group: t.group, number: uint32(p.Number), checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), needMD5: true})
+	s, err := e.writer.storeFromSource(ctx, p, bodySpec{group: t.group, number: uint32(p.Number), checksum: checksum,
+		objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), needMD5: true})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -16,6 +16,9 @@ import (
 	"holdfast/seal"
 )
 
+// dataWriter stores request bodies as shards or inline data. It never accesses the metadata.
+type dataWriter struct{ cfg *Config }
+
 // bodySpec describes a request body and how to store it.
 type bodySpec struct {
 	group      uint32
@@ -50,38 +53,37 @@ type storedPart struct {
 const maxCommitDelay = 5 * time.Minute
 
 // checkCommitDeadline returns an error if it is too late to commit the part, because the orphan
-// sweep might delete its shards first. In that case it also deletes the shards.
-func (e *Engine) checkCommitDeadline(ctx context.Context, stored storedPart) error {
+// sweep might delete its shards first.
+func (stored storedPart) checkCommitDeadline() error {
 	now := time.Now()
 	// Check both clocks. The monotonic clock stops while a virtual machine is paused, and the wall
 	// clock can be set back.
 	if elapsed := max(now.Sub(stored.end), now.Round(0).Sub(stored.end.Round(0))); stored.part.Placement == nil || elapsed <= maxCommitDelay {
 		return nil
 	}
-	e.discardShards(ctx, stored.part)
 	return kind.New(kind.Unavailable, "the upload timed out before it could be committed; retry the request")
 }
 
 // storeBody writes a body to shards, or inline in the part record if it is small. On error it
 // deletes any shards it has written.
-func (e *Engine) storeBody(ctx context.Context, spec bodySpec) (storedPart, error) {
+func (dw *dataWriter) storeBody(ctx context.Context, spec bodySpec) (storedPart, error) {
 	w := partWriter{
 		bodySpec: spec,
 		digests:  newDigests(spec.etagIsMD5 || spec.needMD5 || spec.contentMD5 != nil, spec.combine, spec.checksum),
 		src:      &exactReader{src: spec.body, remaining: spec.size},
-		part:     &metapb.Part{Number: spec.number, Size: uint64(spec.size), ModifiedMs: e.cfg.Now().UnixMilli()},
+		part:     &metapb.Part{Number: spec.number, Size: uint64(spec.size), ModifiedMs: dw.cfg.Now().UnixMilli()},
 		length:   spec.size,
 	}
 	if spec.objectKey != nil {
 		w.length = seal.SealedLen(spec.size)
 	}
-	err := e.writePartData(ctx, &w)
+	err := dw.writePartData(ctx, &w)
 	if err == nil {
-		err = w.finalizePart(e.cfg.Rand)
+		err = w.finalizePart(dw.cfg.Rand)
 	}
 	w.dataKey.Zero()
 	if err != nil {
-		e.discardShards(ctx, w.part)
+		dw.discardShards(ctx, w.part)
 		return storedPart{}, err
 	}
 	return storedPart{part: w.part, sum: w.sum, md5: w.md5, end: w.src.end}, nil
@@ -99,25 +101,25 @@ type partWriter struct {
 	md5     []byte
 }
 
-func (e *Engine) writePartData(ctx context.Context, w *partWriter) error {
+func (dw *dataWriter) writePartData(ctx context.Context, w *partWriter) error {
 	// While a drive is full, even small bodies are written as shards: shards can be placed on
 	// drives with free space, whereas inline data must go to the drives that hold the metadata
 	// replicas.
 	//
 	// An empty body is always inlined. The encrypting reader would never read from it, so the
 	// signature and checksum verification at EOF would be skipped.
-	if w.size == 0 || w.length <= int64(e.cfg.inlineLimit) && !e.cfg.Placer.Full() {
-		stream, err := id.Random[id.Data](e.cfg.Rand)
+	if w.size == 0 || w.length <= int64(dw.cfg.inlineLimit) && !dw.cfg.Placer.Full() {
+		stream, err := id.Random[id.Data](dw.cfg.Rand)
 		if err != nil {
 			return err
 		}
-		return e.writeInline(w, stream)
+		return dw.writeInline(w, stream)
 	}
-	data, err := id.NewData(w.group, e.cfg.Now(), e.cfg.Rand)
+	data, err := id.NewData(w.group, dw.cfg.Now(), dw.cfg.Rand)
 	if err != nil {
 		return err
 	}
-	return e.writeShards(ctx, w, data)
+	return dw.writeShards(ctx, w, data)
 }
 
 // initStream sets the part's stream ID and, if the object is encrypted, generates a data key bound
@@ -132,8 +134,8 @@ func (w *partWriter) initStream(stream [16]byte, rand io.Reader) error {
 	return err
 }
 
-func (e *Engine) writeInline(w *partWriter, stream [16]byte) error {
-	if err := w.initStream(stream, e.cfg.Rand); err != nil {
+func (dw *dataWriter) writeInline(w *partWriter, stream [16]byte) error {
+	if err := w.initStream(stream, dw.cfg.Rand); err != nil {
 		return err
 	}
 	plain := make([]byte, w.size, max(w.length, 1))
@@ -158,16 +160,16 @@ func (e *Engine) writeInline(w *partWriter, stream [16]byte) error {
 	return nil
 }
 
-func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) error {
-	if err := w.initStream(data, e.cfg.Rand); err != nil {
+func (dw *dataWriter) writeShards(ctx context.Context, w *partWriter, data id.Data) error {
+	if err := w.initStream(data, dw.cfg.Rand); err != nil {
 		return err
 	}
 	w.src.prefetch()
-	scheme := e.cfg.SchemeFor(w.length)
+	scheme := dw.cfg.SchemeFor(w.length)
 	shards := scheme.K + scheme.M
-	chosen, spares := e.cfg.Placer.Place(data, shards)
+	chosen, spares := dw.cfg.Placer.Place(data, shards)
 	spec := fanout.PutSpec{
-		Data: data, Scheme: scheme, BlockLen: e.cfg.Shards.BlockLen(scheme), Length: w.length,
+		Data: data, Scheme: scheme, BlockLen: dw.cfg.Shards.BlockLen(scheme), Length: w.length,
 		Drives: chosen, Spares: spares, Margin: min(1, scheme.M),
 	}
 	var src io.Reader = w.src
@@ -184,12 +186,12 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 		// written. This helps because MD5 is the slowest step.
 		spec.Inspect = w.digests.write
 	}
-	drives, err := e.cfg.Shards.Put(ctx, spec, src)
+	drives, err := dw.cfg.Shards.Put(ctx, spec, src)
 	switch {
 	case err == nil:
 	case w.src.err != nil:
 		return classifyBodyError(w.src.err)
-	case countMissingDrives(chosen) > scheme.M-spec.Margin && e.cfg.Placer.Full():
+	case countMissingDrives(chosen) > scheme.M-spec.Margin && dw.cfg.Placer.Full():
 		return kind.Wrap(kind.Full, err, "too few drives have free space; delete objects or add capacity")
 	default:
 		return err
@@ -199,17 +201,17 @@ func (e *Engine) writeShards(ctx context.Context, w *partWriter, data id.Data) e
 		Layout: erasure.Layout{Scheme: scheme, BlockLen: spec.BlockLen, Length: w.length}.Proto(),
 		Drives: encodeDrives(drives),
 	}
-	return e.dropRemovedDrives(w.part.Placement, drives, scheme.M-spec.Margin)
+	return dw.dropRemovedDrives(w.part.Placement, drives, scheme.M-spec.Margin)
 }
 
 // dropRemovedDrives clears the entries of p for drives that left the cluster during the write. A
 // write can take hours, so such a drive may already be drained and unplugged, and the new shards
 // would never be moved off it. The missing shards are queued for repair when the record is
 // committed.
-func (e *Engine) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMissing int) error {
+func (dw *dataWriter) dropRemovedDrives(p *metapb.Placement, drives []id.Drive, maxMissing int) error {
 	var removed []int
 	for i, d := range drives {
-		if !d.IsZero() && e.cfg.Placer.IsRetiredOrLost(d) {
+		if !d.IsZero() && dw.cfg.Placer.IsRetiredOrLost(d) {
 			removed = append(removed, i)
 		}
 	}
@@ -269,17 +271,30 @@ func randomETag(rand io.Reader) (string, error) {
 	return v.String(), err
 }
 
-// discardShards deletes the shards of a part that no version will reference.
-func (e *Engine) discardShards(ctx context.Context, p *metapb.Part) {
-	if p == nil || p.Placement == nil {
-		return
+// discardShards deletes the shards of parts that no version will reference.
+func (dw *dataWriter) discardShards(ctx context.Context, parts ...*metapb.Part) {
+	for _, p := range parts {
+		if p == nil || p.Placement == nil {
+			continue
+		}
+		if ref, err := shardRefForPart(p); err == nil {
+			dw.cfg.Shards.Discard(ctx, ref.Data, ref.Drives)
+		} else {
+			dw.cfg.Logger.Warn("cannot delete the shards of a failed write; they will be removed later", "data", fmt.Sprintf("%x", p.DataId), "error", err)
+		}
 	}
-	ref, err := shardRefForPart(p)
-	if err != nil {
-		e.cfg.Logger.Warn("cannot delete the shards of a failed write; they will be removed later", "data", fmt.Sprintf("%x", p.DataId), "error", err)
-		return
+}
+
+// keepOrDiscard returns err, or else the error from checkCommitDeadline for any of the parts. If it
+// returns an error, it has deleted the shards of all parts.
+func (dw *dataWriter) keepOrDiscard(ctx context.Context, err error, stored ...storedPart) error {
+	for i := 0; i < len(stored) && err == nil; i++ {
+		err = stored[i].checkCommitDeadline()
 	}
-	e.cfg.Shards.Discard(ctx, ref.Data, ref.Drives)
+	for i := 0; i < len(stored) && err != nil; i++ {
+		dw.discardShards(ctx, stored[i].part)
+	}
+	return err
 }
 
 // encodeDrives converts drive IDs to their stored form, in which an empty entry marks a missing

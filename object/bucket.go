@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/id"
@@ -10,6 +11,14 @@ import (
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
+
+// bucketCatalog reads, caches and changes the bucket records in the system group. It also tracks the
+// cluster's protocol level, which these records can reveal before Config.Level does.
+type bucketCatalog struct {
+	cfg       *Config
+	buckets   bucketCache
+	seenLevel atomic.Uint32 // highest protocol level found in any bucket's settings
+}
 
 // maxCachedBuckets is the capacity of the bucket cache. When the cache is full, it is cleared, and
 // each bucket has to be queried again.
@@ -30,10 +39,6 @@ type bucketCache struct {
 	// invalidatedAt records when each bucket was last invalidated, so that the result of a query
 	// that started before then is not cached.
 	invalidatedAt map[string]time.Time
-}
-
-func newBucketCache() bucketCache {
-	return bucketCache{m: map[string]bucketRecord{}, invalidatedAt: map[string]time.Time{}}
 }
 
 func (c *bucketCache) get(name string) (bucketRecord, bool) {
@@ -70,9 +75,8 @@ func (c *bucketCache) invalidate(name string, now time.Time) {
 	c.invalidatedAt[name] = now
 }
 
-// InvalidateBucket drops the cached record of a bucket. It is called when this or another node has
-// changed or deleted the bucket.
-func (e *Engine) InvalidateBucket(name string) { e.buckets.invalidate(name, e.cfg.Now()) }
+// invalidate drops the cached record of a bucket.
+func (bc *bucketCatalog) invalidate(name string) { bc.buckets.invalidate(name, bc.cfg.Now()) }
 
 func newBucketRecord(b *metapb.Bucket, now time.Time) (bucketRecord, error) {
 	incarnation, err := id.FromBytes[id.Bucket](b.Id)
@@ -89,12 +93,12 @@ func bucketInfoFromProto(b *metapb.Bucket) BucketInfo {
 
 // lookupBucket returns a bucket's record. On a cache miss, it fetches the record from the system
 // group with a linearizable query.
-func (e *Engine) lookupBucket(ctx context.Context, name string) (bucketRecord, error) {
-	now := e.cfg.Now()
-	if b, ok := e.buckets.get(name); ok && now.Sub(b.fetchedAt) < BucketCacheAge {
+func (bc *bucketCatalog) lookupBucket(ctx context.Context, name string) (bucketRecord, error) {
+	now := bc.cfg.Now()
+	if b, ok := bc.buckets.get(name); ok && now.Sub(b.fetchedAt) < BucketCacheAge {
 		return b, checkPinnedBucket(ctx, name, b.id)
 	}
-	pb, err := e.queryBucket(ctx, name)
+	pb, err := bc.queryBucket(ctx, name)
 	if err != nil {
 		return bucketRecord{}, err
 	}
@@ -102,13 +106,13 @@ func (e *Engine) lookupBucket(ctx context.Context, name string) (bucketRecord, e
 	if err != nil {
 		return bucketRecord{}, err
 	}
-	e.recordBucketLevel(&b)
-	e.buckets.put(b)
+	bc.recordBucketLevel(&b)
+	bc.buckets.put(b)
 	return b, checkPinnedBucket(ctx, name, b.id)
 }
 
-func (e *Engine) queryBucket(ctx context.Context, name string) (*metapb.Bucket, error) {
-	a, err := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{
+func (bc *bucketCatalog) queryBucket(ctx context.Context, name string) (*metapb.Bucket, error) {
+	a, err := bc.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{
 		Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: name}}})
 	if err != nil {
 		return nil, err
@@ -132,54 +136,54 @@ func (e *Engine) CreateBucket(ctx context.Context, r CreateBucketRequest) error 
 		Bucket: &metapb.Bucket{Name: r.Name, Id: incarnation[:], Owner: r.Owner, CreatedMs: now, Region: r.Region,
 			ObjectLock: r.ObjectLock, Documents: r.Documents},
 	}}}
-	res, err := e.applySystemCommand(ctx, cmd)
+	res, err := e.catalog.applySystemCommand(ctx, cmd)
 	// A deletion of the bucket is in progress, and the node that started it may have crashed.
 	if kind.Is(err, kind.Conflict) && res.GetBucket() != nil {
-		if err := e.resolvePendingDeletion(ctx, r.Name, res.Bucket.Id); err != nil {
+		if err := e.catalog.resolvePendingDeletion(ctx, r.Name, res.Bucket.Id); err != nil {
 			return err
 		}
-		res, err = e.applySystemCommand(ctx, cmd)
+		res, err = e.catalog.applySystemCommand(ctx, cmd)
 	}
 	if kind.Is(err, kind.BucketExists) && res != nil && res.Bucket != nil && res.Bucket.Owner == r.Owner {
 		return kind.New(kind.BucketOwnedByYou, "Your previous request to create the named bucket succeeded and you already own it.")
 	}
-	e.InvalidateBucket(r.Name)
+	e.catalog.invalidate(r.Name)
 	return err
 }
 
-// UpdateBucket changes the settings of a bucket. When it returns, all nodes use the new settings.
-func (e *Engine) UpdateBucket(ctx context.Context, name string, change BucketChange) (BucketInfo, error) {
-	b, err := e.lookupBucket(ctx, name)
+// updateBucket implements Engine.UpdateBucket.
+func (bc *bucketCatalog) updateBucket(ctx context.Context, name string, change BucketChange) (BucketInfo, error) {
+	b, err := bc.lookupBucket(ctx, name)
 	if err != nil {
 		return BucketInfo{}, err
 	}
-	if err := e.requireLevelForRules(ctx, &change); err != nil {
+	if err := bc.requireLevelForRules(ctx, &change); err != nil {
 		return BucketInfo{}, err
 	}
 	u := &metapb.UpdateBucket{Name: name, Id: b.id[:], Documents: change.Documents, Versioning: change.Versioning, IfRevision: change.IfRevision, MaxDocument: MaxSetting}
 	if change.ObjectLock {
 		u.ObjectLock = &change.ObjectLock
 	}
-	defer e.InvalidateBucket(name)
-	res, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_UpdateBucket{UpdateBucket: u}})
+	defer bc.invalidate(name)
+	res, err := bc.applySystemCommand(ctx, &metapb.Command{NowMs: bc.cfg.Now().UnixMilli(), Op: &metapb.Command_UpdateBucket{UpdateBucket: u}})
 	if err != nil {
 		return BucketInfo{}, err
 	}
-	e.InvalidateBucket(name)
-	return bucketInfoFromProto(res.Bucket), e.broadcastBucketChange(ctx, name)
+	bc.invalidate(name)
+	return bucketInfoFromProto(res.Bucket), bc.broadcastBucketChange(ctx, name)
 }
 
 // broadcastBucketChange makes the other nodes drop their cached record of a bucket.
-func (e *Engine) broadcastBucketChange(ctx context.Context, name string) error {
-	if e.cfg.BucketChanged == nil {
+func (bc *bucketCatalog) broadcastBucketChange(ctx context.Context, name string) error {
+	if bc.cfg.BucketChanged == nil {
 		return nil
 	}
-	return e.cfg.BucketChanged(ctx, name)
+	return bc.cfg.BucketChanged(ctx, name)
 }
 
 // HeadBucket returns information about a bucket.
 func (e *Engine) HeadBucket(ctx context.Context, name string) (BucketInfo, error) {
-	b, err := e.lookupBucket(ctx, name)
+	b, err := e.catalog.lookupBucket(ctx, name)
 	return b.BucketInfo, err
 }
 
@@ -220,14 +224,14 @@ func (e *Engine) OwnsBuckets(ctx context.Context, account string) (bool, error) 
 // bucketPageSize is the number of buckets fetched per query when scanning all buckets.
 const bucketPageSize = 1000
 
-func (e *Engine) applySystemCommand(ctx context.Context, cmd *metapb.Command) (*metapb.Result, error) {
-	return e.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd)
+func (bc *bucketCatalog) applySystemCommand(ctx context.Context, cmd *metapb.Command) (*metapb.Result, error) {
+	return bc.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd)
 }
 
 // forEachGroup calls fn concurrently for every object group. It returns the error of the
 // lowest-numbered group that failed.
-func (e *Engine) forEachGroup(ctx context.Context, fn func(ctx context.Context, group uint32) error) error {
-	errs := make([]error, e.cfg.Metadata.Groups())
+func (c *Config) forEachGroup(ctx context.Context, fn func(ctx context.Context, group uint32) error) error {
+	errs := make([]error, c.Metadata.Groups())
 	var wg sync.WaitGroup
 	for i := range errs {
 		wg.Go(func() { errs[i] = fn(ctx, uint32(i)+1) })
@@ -239,4 +243,14 @@ func (e *Engine) forEachGroup(ctx context.Context, fn func(ctx context.Context, 
 		}
 	}
 	return nil
+}
+
+// lookupTargetBucket returns the current record of the bucket of t. It returns kind.NoSuchBucket if
+// the bucket has been deleted and recreated.
+func (bc *bucketCatalog) lookupTargetBucket(ctx context.Context, t target) (bucketRecord, error) {
+	b, err := bc.lookupBucket(ctx, t.bucketName)
+	if err == nil && b.id != t.bucket {
+		err = kind.New(kind.NoSuchBucket, "The specified bucket does not exist")
+	}
+	return b, err
 }

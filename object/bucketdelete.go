@@ -27,7 +27,7 @@ import (
 // After step 3, acquiring a turn reveals that the deletion is committed, and both DeleteBucket and
 // CreateBucket continue with step 4.
 func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
-	pb, err := e.queryBucket(ctx, name)
+	pb, err := e.catalog.queryBucket(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -44,16 +44,16 @@ func (e *Engine) DeleteBucket(ctx context.Context, name string) error {
 	if len(page.Entries) > 0 {
 		return kind.New(kind.BucketNotEmpty, "The bucket you tried to delete is not empty")
 	}
-	b, err := e.acquireFencingToken(ctx, name, pb.Id)
+	b, err := e.catalog.acquireFencingToken(ctx, name, pb.Id)
 	if err != nil {
 		return err
 	}
 	if !isDeletionCommitted(b) {
-		if b, err = e.commitBucketDeletion(ctx, b); err != nil {
+		if b, err = e.catalog.commitBucketDeletion(ctx, b); err != nil {
 			return err
 		}
 	}
-	return e.finishBucketDeletion(ctx, b)
+	return e.catalog.finishBucketDeletion(ctx, b)
 }
 
 // isDeletionCommitted reports whether the deletion of b has been committed and can no longer be
@@ -62,16 +62,16 @@ func isDeletionCommitted(b *metapb.Bucket) bool { return b.State == metapb.Bucke
 
 // acquireFencingToken obtains a new fencing token for the deletion of a bucket, which invalidates
 // all earlier ones. It has no effect if the deletion is already committed.
-func (e *Engine) acquireFencingToken(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
-	b, err := e.markBucket(ctx, &metapb.MarkBucket{Name: name, Id: bucketID, State: metapb.Bucket_ACTIVE})
+func (bc *bucketCatalog) acquireFencingToken(ctx context.Context, name string, bucketID []byte) (*metapb.Bucket, error) {
+	b, err := bc.markBucket(ctx, &metapb.MarkBucket{Name: name, Id: bucketID, State: metapb.Bucket_ACTIVE})
 	if err == nil && b.Turn == 0 {
 		return nil, kind.New(kind.Unavailable, "object: cannot delete bucket until the cluster upgrade is finished")
 	}
 	return b, err
 }
 
-func (e *Engine) markBucket(ctx context.Context, m *metapb.MarkBucket) (*metapb.Bucket, error) {
-	res, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Op: &metapb.Command_MarkBucket{MarkBucket: m}})
+func (bc *bucketCatalog) markBucket(ctx context.Context, m *metapb.MarkBucket) (*metapb.Bucket, error) {
+	res, err := bc.applySystemCommand(ctx, &metapb.Command{NowMs: bc.cfg.Now().UnixMilli(), Op: &metapb.Command_MarkBucket{MarkBucket: m}})
 	if err != nil {
 		return nil, err
 	}
@@ -79,11 +79,11 @@ func (e *Engine) markBucket(ctx context.Context, m *metapb.MarkBucket) (*metapb.
 }
 
 // commitBucketDeletion performs steps 2 and 3 of DeleteBucket, with b.Turn as the fencing token.
-func (e *Engine) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*metapb.Bucket, error) {
-	err := e.closeBucket(ctx, b, true)
+func (bc *bucketCatalog) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*metapb.Bucket, error) {
+	err := bc.closeBucket(ctx, b, true)
 	if err == nil {
 		var deleting *metapb.Bucket
-		deleting, err = e.markBucket(ctx, &metapb.MarkBucket{Name: b.Name, Id: b.Id, State: metapb.Bucket_DELETING, Turn: b.Turn})
+		deleting, err = bc.markBucket(ctx, &metapb.MarkBucket{Name: b.Name, Id: b.Id, State: metapb.Bucket_DELETING, Turn: b.Turn})
 		if err == nil || !definitelyFailed(err) { // if the outcome is unknown, the deletion may have been committed
 			return deleting, err
 		}
@@ -91,9 +91,9 @@ func (e *Engine) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*m
 	// Reopen the bucket even if the client has disconnected.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), reopenTimeout)
 	defer cancel()
-	openErr := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error { return e.reopenBucketInGroup(ctx, group, b) })
+	openErr := bc.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error { return bc.reopenBucketInGroup(ctx, group, b) })
 	if openErr != nil {
-		e.cfg.Logger.Warn("cannot re-enable writes after a canceled bucket deletion; will retry on the next write", "bucket", b.Name, "error", openErr)
+		bc.cfg.Logger.Warn("cannot re-enable writes after a canceled bucket deletion; will retry on the next write", "bucket", b.Name, "error", openErr)
 	}
 	return nil, err
 }
@@ -101,8 +101,8 @@ func (e *Engine) commitBucketDeletion(ctx context.Context, b *metapb.Bucket) (*m
 // reopenTimeout limits the time spent reopening a bucket after a failed deletion.
 const reopenTimeout = 10 * time.Second
 
-func (e *Engine) reopenBucketInGroup(ctx context.Context, group uint32, b *metapb.Bucket) error {
-	_, err := e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.Id,
+func (bc *bucketCatalog) reopenBucketInGroup(ctx context.Context, group uint32, b *metapb.Bucket) error {
+	_, err := bc.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: bc.cfg.Now().UnixMilli(), Bucket: b.Id,
 		Op: &metapb.Command_OpenBucket{OpenBucket: &metapb.OpenBucket{Turn: b.Turn}}})
 	return err
 }
@@ -113,12 +113,12 @@ const maxCloseRounds = 1000
 
 // closeBucket closes the bucket in every group. It returns kind.BucketNotEmpty if any group holds
 // objects.
-func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads bool) error {
-	return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+func (bc *bucketCatalog) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads bool) error {
+	return bc.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		var err error
 		for range maxCloseRounds {
 			var res *metapb.Result
-			res, err = e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.Id,
+			res, err = bc.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: bc.cfg.Now().UnixMilli(), Bucket: b.Id,
 				Op: &metapb.Command_CloseBucket{CloseBucket: &metapb.CloseBucket{KeepUploads: keepUploads, Turn: b.Turn}}})
 			// Repeat the command only if the group responded that it has more uploads to abort. Do
 			// not wait for an unreachable group.
@@ -132,42 +132,42 @@ func (e *Engine) closeBucket(ctx context.Context, b *metapb.Bucket, keepUploads 
 
 // finishBucketDeletion performs step 4 of DeleteBucket. It is safe to run concurrently for the same
 // bucket.
-func (e *Engine) finishBucketDeletion(ctx context.Context, b *metapb.Bucket) error {
-	defer e.InvalidateBucket(b.Name)
-	if err := e.closeBucket(ctx, b, false); err != nil {
+func (bc *bucketCatalog) finishBucketDeletion(ctx context.Context, b *metapb.Bucket) error {
+	defer bc.invalidate(b.Name)
+	if err := bc.closeBucket(ctx, b, false); err != nil {
 		return err
 	}
-	_, err := e.applySystemCommand(ctx, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(),
+	_, err := bc.applySystemCommand(ctx, &metapb.Command{NowMs: bc.cfg.Now().UnixMilli(),
 		Op: &metapb.Command_DeleteBucket{DeleteBucket: &metapb.DeleteBucket{Name: b.Name, Id: b.Id}}})
 	if err != nil {
 		return err
 	}
-	return e.broadcastBucketChange(ctx, b.Name)
+	return bc.broadcastBucketChange(ctx, b.Name)
 }
 
 // resolvePendingDeletion finishes or cancels a deletion that blocks the creation of a bucket with
 // the same name.
-func (e *Engine) resolvePendingDeletion(ctx context.Context, name string, bucketID []byte) error {
-	b, err := e.acquireFencingToken(ctx, name, bucketID)
+func (bc *bucketCatalog) resolvePendingDeletion(ctx context.Context, name string, bucketID []byte) error {
+	b, err := bc.acquireFencingToken(ctx, name, bucketID)
 	switch {
 	case kind.Is(err, kind.NoSuchBucket):
 		return nil
 	case err != nil || !isDeletionCommitted(b):
 		return err
 	}
-	return e.finishBucketDeletion(ctx, b)
+	return bc.finishBucketDeletion(ctx, b)
 }
 
 // cancelStalledDeletion cancels a bucket deletion that is slow or has crashed. It invalidates the
 // deletion's fencing token and reopens the bucket in t's group, so that a blocked write can
 // proceed.
-func (e *Engine) cancelStalledDeletion(ctx context.Context, t target) error {
-	b, err := e.acquireFencingToken(ctx, t.bucketName, t.bucket[:])
+func (bc *bucketCatalog) cancelStalledDeletion(ctx context.Context, t target) error {
+	b, err := bc.acquireFencingToken(ctx, t.bucketName, t.bucket[:])
 	switch {
 	case err != nil:
 		return err
 	case isDeletionCommitted(b):
 		return kind.New(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
-	return e.reopenBucketInGroup(ctx, t.group, b)
+	return bc.reopenBucketInGroup(ctx, t.group, b)
 }

@@ -295,7 +295,7 @@ func TestConcurrentBucketDeleteCreateAndWrite(t *testing.T) {
 				return err
 			})
 			act(5, 1, func(f *hookedEngine, _ int) error {
-				b, err := f.lookupBucket(t.Context(), "b")
+				b, err := f.catalog.lookupBucket(t.Context(), "b")
 				if err != nil {
 					return err
 				}
@@ -311,7 +311,7 @@ func TestConcurrentBucketDeleteCreateAndWrite(t *testing.T) {
 			late.Wait()
 			last := s.newHookedEngine()
 			for u, bucket := range uploads {
-				if b, err := last.queryBucket(t.Context(), "b"); err != nil || isDeletionCommitted(b) || string(b.Id) != string(bucket[:]) {
+				if b, err := last.catalog.queryBucket(t.Context(), "b"); err != nil || isDeletionCommitted(b) || string(b.Id) != string(bucket[:]) {
 					continue
 				}
 				_, err := last.PutPart(t.Context(), PartRequest{Bucket: "b", Key: "u", UploadID: u, Number: 1, Body: strings.NewReader("x"), Size: 1})

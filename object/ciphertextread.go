@@ -8,7 +8,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/erasure/fanout"
-	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
@@ -68,7 +67,7 @@ func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, c
 	if err := checkDataNotLost(parts, 0, totalPartSize(parts)); err != nil {
 		return err
 	}
-	defer e.readers.register(parts)()
+	defer e.reader.readers.register(parts)()
 	for i, p := range parts {
 		if p.Size == 0 { // a ranged query may omit the details of an empty part
 			p = v.Records[skipped+i]
@@ -76,7 +75,7 @@ func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, c
 		// Read the ciphertext as if it were the data of an unencrypted part.
 		raw := proto.CloneOf(p)
 		raw.Size = uint64(seal.SealedLen(int64(p.Size)))
-		if err := ciphertext.WriteFrame(w, p, func(w io.Writer) error { return e.streamCiphertext(ctx, raw, w) }); err != nil {
+		if err := ciphertext.WriteFrame(w, p, func(w io.Writer) error { return e.reader.streamCiphertext(ctx, raw, w) }); err != nil {
 			return err
 		}
 	}
@@ -86,35 +85,35 @@ func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, c
 // streamCiphertext writes the stored bytes of a part to w. Neither this cluster nor the receiver
 // can authenticate the ciphertext, so streamCiphertext bypasses the cache and checks all reachable
 // shards against each other. It starts rebuilding any corrupt shards that it finds.
-func (e *Engine) streamCiphertext(ctx context.Context, p *metapb.Part, w io.Writer) error {
+func (dr *dataReader) streamCiphertext(ctx context.Context, p *metapb.Part, w io.Writer) error {
 	if len(p.DataId) == 0 {
-		return e.streamPart(ctx, nil, p, 0, int64(p.Size), w, nil)
+		return dr.streamPart(ctx, nil, p, 0, int64(p.Size), w, nil)
 	}
 	out := &countingWriter{w: w}
 	for lookups := 1; ; lookups++ {
-		err := e.streamComparedStripes(ctx, p, out)
+		err := dr.streamComparedStripes(ctx, p, out)
 		if !kind.Is(err, kind.Corrupt) && !kind.Is(err, kind.Unavailable) || lookups == maxPlacementLookups {
 			return err
 		}
-		if p, _ = e.refreshPlacement(ctx, p); p == nil {
+		if p, _ = dr.refreshPlacement(ctx, p); p == nil {
 			return err
 		}
 	}
 }
 
 // streamComparedStripes writes the ciphertext of a part to out, starting at offset out.n.
-func (e *Engine) streamComparedStripes(ctx context.Context, p *metapb.Part, out *countingWriter) error {
+func (dr *dataReader) streamComparedStripes(ctx context.Context, p *metapb.Part, out *countingWriter) error {
 	ref, err := shardRefForPart(p)
 	if err != nil {
 		return err
 	}
 	verdicts := map[int]fanout.Verdict{} // stripes with corrupt shards, by stripe number
 	for err == nil && out.n < ref.Layout.Length {
-		err = e.streamComparedStripe(ctx, ref, e.suspects.containsPart(p), out, verdicts)
+		err = dr.streamComparedStripe(ctx, ref, dr.suspects.containsPart(p), out, verdicts)
 	}
 	if len(verdicts) > 0 {
-		e.cfg.Logger.Error("parity check found corrupt shards; rebuilding them", "data", ref.Data)
-		e.cfg.Shards.StartReadRepair(ref, verdicts)
+		dr.cfg.Logger.Error("parity check found corrupt shards; rebuilding them", "data", ref.Data)
+		dr.cfg.Shards.StartReadRepair(ref, verdicts)
 	}
 	return err
 }
@@ -122,19 +121,19 @@ func (e *Engine) streamComparedStripes(ctx context.Context, p *metapb.Part, out 
 // streamComparedStripe writes the rest of the stripe that contains offset out.n. It returns
 // kind.Corrupt if the shards are inconsistent and parity cannot identify the corrupt ones, or if
 // the data is suspect and a shard is unreadable.
-func (e *Engine) streamComparedStripe(ctx context.Context, ref fanout.Ref, suspect bool, out *countingWriter, verdicts map[int]fanout.Verdict) error {
+func (dr *dataReader) streamComparedStripe(ctx context.Context, ref fanout.Ref, suspect bool, out *countingWriter, verdicts map[int]fanout.Verdict) error {
 	ctx, cancel := context.WithCancel(ctx) // cancels the reads on drives that did not respond
 	defer cancel()
 	number := ref.Layout.Stripe(out.n)
-	s, err := e.cfg.Shards.ReadStripe(ctx, ref, number)
+	s, err := dr.cfg.Shards.ReadStripe(ctx, ref, number)
 	if err != nil {
 		// Unlike ReadStripe, Get distinguishes lost shards from offline drives.
-		return cmp.Or(e.cfg.Shards.Get(ctx, ref, out.n, 1, func([]byte) error { return nil }), err)
+		return cmp.Or(dr.cfg.Shards.Get(ctx, ref, out.n, 1, func([]byte) error { return nil }), err)
 	}
 	defer s.Close()
 	data, verdict, ok := s.Decode()
 	if !ok || suspect && len(verdict.Intact)+len(verdict.Corrupt) < ref.Layout.Shards() {
-		e.MarkSuspect([]id.Data{ref.Data})
+		dr.suspects.add(ref.Data)
 		return kind.New(kind.Corrupt, "the shards of %s are inconsistent; read the object with its SSE-C key to repair them", ref.Data)
 	}
 	if len(verdict.Corrupt) > 0 {

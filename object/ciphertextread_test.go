@@ -55,7 +55,7 @@ func TestCorruptCiphertextIsNeverExported(t *testing.T) {
 				got, err := s.exportCiphertext()
 				if c.damaged {
 					wantKind(t, err, kind.Corrupt)
-					if _, marked := s.suspects.ids[data[0]]; !marked || !bytes.HasPrefix(want, got) {
+					if _, marked := s.reader.suspects.ids[data[0]]; !marked || !bytes.HasPrefix(want, got) {
 						t.Errorf("marked as suspect: %t; only intact bytes sent: %t", marked, bytes.HasPrefix(want, got))
 					}
 					return

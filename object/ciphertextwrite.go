@@ -27,7 +27,9 @@ type SealedData struct {
 }
 
 // SupportsCiphertext reports whether all nodes can store SSE-C versions from other clusters.
-func (e *Engine) SupportsCiphertext() bool { return e.protocolLevel() >= release.CiphertextReplication }
+func (e *Engine) SupportsCiphertext() bool {
+	return e.catalog.protocolLevel() >= release.CiphertextReplication
+}
 
 // RestoreSealed stores an SSE-C version that was rescued without its encryption key. As with a
 // normal upload, the version becomes the newest one of its object. It keeps its version ID, because
@@ -83,7 +85,7 @@ func (e *Engine) acceptSealed(ctx context.Context, t target, a *Adoption) (missi
 // any data is received.
 func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*metapb.Envelope, error) {
 	d := a.Sealed
-	if level, err := e.awaitLevel(ctx, release.CiphertextReplication); err != nil {
+	if level, err := e.catalog.awaitLevel(ctx, release.CiphertextReplication); err != nil {
 		return nil, err
 	} else if level < release.CiphertextReplication {
 		return nil, kind.New(kind.InvalidRequest, `The destination cannot accept SSE-C versions until its upgrade is finished. Run "holdfast admin upgrade finish" there`)
@@ -117,19 +119,11 @@ func (e *Engine) adoptSealed(ctx context.Context, t target, a *Adoption, cond *m
 		return err
 	}
 	var stored []storedPart
-	parts, err := e.storeFrames(ctx, t, a.Sealed, nil, func(s storedPart) error { stored = append(stored, s); return nil })
+	parts, err := e.writer.storeFrames(ctx, t, a.Sealed, nil, func(s storedPart) error { stored = append(stored, s); return nil })
 	if err == nil {
 		err = a.Sealed.checkComplete(parts)
 	}
-	for _, s := range stored {
-		if err == nil {
-			err = e.checkCommitDeadline(ctx, s)
-		}
-	}
-	if err != nil {
-		for _, s := range stored {
-			e.discardShards(ctx, s.part)
-		}
+	if err := e.writer.keepOrDiscard(ctx, err, stored...); err != nil {
 		return err
 	}
 	m := newManifest(a.ID, a.Attributes, parts[0])
@@ -146,7 +140,7 @@ func (d *SealedData) checkComplete(parts []*metapb.Part) error {
 
 // storeFrames stores each part in d.Body and calls commit for it. The parts argument holds the
 // parts stored earlier, and storeFrames returns it with the new parts appended.
-func (e *Engine) storeFrames(ctx context.Context, t target, d *SealedData, parts []*metapb.Part, commit func(storedPart) error) ([]*metapb.Part, error) {
+func (dw *dataWriter) storeFrames(ctx context.Context, t target, d *SealedData, parts []*metapb.Part, commit func(storedPart) error) ([]*metapb.Part, error) {
 	for d.Body != nil {
 		p, stream, err := ciphertext.ReadFrame(d.Body)
 		switch n := len(parts); {
@@ -157,7 +151,7 @@ func (e *Engine) storeFrames(ctx context.Context, t target, d *SealedData, parts
 		case n == d.Parts, n == 0 && !bytes.Equal(p.StreamId, d.Stream), n > 0 && p.Number <= parts[n-1].Number:
 			return nil, kind.New(kind.BadDigest, "unexpected part %d in SSE-C transfer", p.Number)
 		}
-		s, err := e.storeFrame(ctx, t, p, stream)
+		s, err := dw.storeFrame(ctx, t, p, stream)
 		if err == nil {
 			err = commit(s)
 		}
@@ -170,14 +164,14 @@ func (e *Engine) storeFrames(ctx context.Context, t target, d *SealedData, parts
 }
 
 // storeFrame stores the ciphertext of part p, and records its location in p.
-func (e *Engine) storeFrame(ctx context.Context, t target, p *metapb.Part, stream io.Reader) (s storedPart, err error) {
+func (dw *dataWriter) storeFrame(ctx context.Context, t target, p *metapb.Part, stream io.Reader) (s storedPart, err error) {
 	if p.Size == 0 { // reads look up no placement for an empty part, so it must be inline
 		if p.Inline, err = io.ReadAll(stream); err != nil {
 			return s, classifyBodyError(err)
 		}
 		return storedPart{part: p}, nil
 	}
-	if s, err = e.storeBody(ctx, bodySpec{group: t.group, number: p.Number, body: stream, size: seal.SealedLen(int64(p.Size))}); err != nil {
+	if s, err = dw.storeBody(ctx, bodySpec{group: t.group, number: p.Number, body: stream, size: seal.SealedLen(int64(p.Size))}); err != nil {
 		return s, err
 	}
 	p.DataId, p.Placement, p.Inline, p.ModifiedMs = s.part.DataId, s.part.Placement, s.part.Inline, s.part.ModifiedMs
@@ -187,8 +181,8 @@ func (e *Engine) storeFrame(ctx context.Context, t target, p *metapb.Part, strea
 
 // storeUploadFrames is like storeFrames, but adds the parts to upload u.
 func (e *Engine) storeUploadFrames(ctx context.Context, t target, d *SealedData, u *metapb.Upload, parts []*metapb.Part) ([]*metapb.Part, error) {
-	return e.storeFrames(ctx, t, d, parts, func(s storedPart) error {
-		if err := e.checkCommitDeadline(ctx, s); err != nil {
+	return e.writer.storeFrames(ctx, t, d, parts, func(s storedPart) error {
+		if err := e.writer.keepOrDiscard(ctx, nil, s); err != nil {
 			return err
 		}
 		if err := e.commitPart(ctx, t, u, s.part); err != nil {

@@ -15,17 +15,15 @@ import (
 // CompleteUpload assembles the listed parts into an object. The state machine checks each part's
 // ETag and stream ID again, so a part that is replaced concurrently cannot end up in the object.
 func (e *Engine) CompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {
-	for try := 1; ; try++ {
+	return retryConflicts(func() (PutResult, error) {
 		res, err := e.tryCompleteUpload(ctx, r)
 		// Report the final result, because an earlier request may have completed the upload while
 		// the bucket had a different versioning state.
 		if err == nil {
 			err = r.OnPreview.report(Preview{VersionID: res.VersionID, SSE: res.SSE})
 		}
-		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
-			return res, err
-		}
-	}
+		return res, err
+	})
 }
 
 func (e *Engine) tryCompleteUpload(ctx context.Context, r CompleteRequest) (PutResult, error) {

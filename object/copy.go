@@ -20,12 +20,7 @@ func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
 	if err != nil {
 		return PutResult{}, err
 	}
-	for try := 1; ; try++ {
-		res, err := e.tryCopy(ctx, r, version)
-		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
-			return res, err
-		}
-	}
+	return retryConflicts(func() (PutResult, error) { return e.tryCopy(ctx, r, version) })
 }
 
 func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version) (PutResult, error) {
@@ -111,7 +106,7 @@ func (v resolvedVersion) isVersionOf(t target) bool {
 // support it. An imported version without data may get an envelope during the copy.
 func (e *Engine) sourceCondition(t target, src resolvedVersion, r *CopyRequest) *metapb.SourceCondition {
 	m := src.manifest
-	if !src.isVersionOf(t) || m.Envelope == nil && m.Origin == nil || e.protocolLevel() < release.AtomicRotation {
+	if !src.isVersionOf(t) || m.Envelope == nil && m.Origin == nil || e.catalog.protocolLevel() < release.AtomicRotation {
 		return nil
 	}
 	return &metapb.SourceCondition{VersionId: m.VersionId, Salt: m.Envelope.GetSalt(), Current: r.Source.VersionID == ""}
@@ -155,7 +150,7 @@ func (e *Engine) copyData(ctx context.Context, t target, src resolvedVersion, r 
 	if algorithm == metapb.Checksum_NONE {
 		algorithm = src.checksumAlgorithm()
 	}
-	body := e.newSourcePipe(ctx, src, 0, src.Size)
+	body := e.reader.newSourcePipe(ctx, src, 0, src.Size)
 	defer body.Close()
 	return e.putVersion(ctx, PutRequest{Bucket: r.Bucket, Key: r.Key, Body: body, Size: src.Size, Customer: r.Customer, SSE: r.SSE,
 		Condition: r.Condition, Attributes: r.Attributes, Checksum: newChecksumRequest(algorithm), Events: r.Events}, version, e.sourceCondition(t, src, &r), beforeCommit)
@@ -172,7 +167,7 @@ func newChecksumRequest(algorithm metapb.Checksum_Algorithm) *Checksum {
 
 // newSourcePipe returns a reader for a byte range of src. Close stops the reading goroutine and
 // waits for it to exit, so that the caller can safely zero the source key.
-func (e *Engine) newSourcePipe(ctx context.Context, src resolvedVersion, off, n int64) io.ReadCloser {
+func (dr *dataReader) newSourcePipe(ctx context.Context, src resolvedVersion, off, n int64) io.ReadCloser {
 	r, w := io.Pipe()
 	p := &sourcePipe{PipeReader: r, done: make(chan struct{})}
 	go func() {
@@ -182,7 +177,7 @@ func (e *Engine) newSourcePipe(ctx context.Context, src resolvedVersion, off, n 
 				w.CloseWithError(kind.New(kind.Unknown, "object: panic while reading copy source: %v", v))
 			}
 		}()
-		_, err := e.streamObject(ctx, src, off, n, w)
+		_, err := dr.streamObject(ctx, src, off, n, w)
 		w.CloseWithError(err)
 	}()
 	return p

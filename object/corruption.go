@@ -18,7 +18,8 @@ import (
 //
 // It records the corrupt shards in the verdicts map, keyed by stripe number. It returns the number
 // of bytes written, which is 0 if no combination authenticates.
-func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part, off, n int64, w io.Writer, verdicts map[int]fanout.Verdict) (int64, error) {
+func (dr *dataReader) readAroundCorruption(ctx context.Context, k *seal.DataKey, stream [16]byte, p *metapb.Part,
+	off, n int64, w io.Writer, verdicts map[int]fanout.Verdict) (int64, error) {
 	ref, err := shardRefForPart(p)
 	if err != nil || ref.Layout.BlockLen%seal.SealedChunkSize != 0 {
 		return 0, err
@@ -29,7 +30,7 @@ func (e *Engine) readAroundCorruption(ctx context.Context, k *seal.DataKey, stre
 	first := int64(number) * ref.Layout.StripeLen() // ciphertext offset; stripes start on a chunk boundary
 	from := first / seal.SealedChunkSize * seal.ChunkSize
 	to := min(size, from+ref.Layout.StripeLen()/seal.SealedChunkSize*seal.ChunkSize)
-	s, err := e.cfg.Shards.ReadStripe(ctx, ref, number)
+	s, err := dr.cfg.Shards.ReadStripe(ctx, ref, number)
 	if err != nil {
 		return 0, err
 	}
@@ -61,7 +62,7 @@ type corruptDataIDs []id.Data
 
 // repairShards starts rebuilding the shards that verdicts identifies as corrupt after an
 // authentication or checksum failure. If corruptIDs is not nil, the data ID is appended to it.
-func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, corruptIDs *corruptDataIDs) {
+func (dr *dataReader) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, corruptIDs *corruptDataIDs) {
 	if corruptIDs != nil {
 		*corruptIDs = append(*corruptIDs, ref.Data)
 	}
@@ -72,11 +73,11 @@ func (e *Engine) repairShards(ref fanout.Ref, verdicts map[int]fanout.Verdict, c
 		}
 	}
 	if len(corrupt) == 0 {
-		e.cfg.Logger.Warn("cached data is corrupt; evicting its blocks from the read cache", "data", ref.Data)
+		dr.cfg.Logger.Warn("cached data is corrupt; evicting its blocks from the read cache", "data", ref.Data)
 	} else {
-		e.cfg.Logger.Error("checksum verification found corrupt shards; rebuilding them", "data", ref.Data, "shards", corrupt)
+		dr.cfg.Logger.Error("checksum verification found corrupt shards; rebuilding them", "data", ref.Data, "shards", corrupt)
 	}
-	e.cfg.Shards.StartReadRepair(ref, verdicts)
+	dr.cfg.Shards.StartReadRepair(ref, verdicts)
 }
 
 // isAuthentic reports whether ciphertext is a valid encryption of bytes [off, off+n) of a part. It

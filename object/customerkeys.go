@@ -7,7 +7,6 @@ import (
 	"io"
 
 	"holdfast/bucket/customerkey"
-	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/seal"
 )
@@ -28,20 +27,15 @@ type CustomerKeyChange struct {
 // ChangeCustomerKeys changes the registered keys of a bucket and returns the result. When it
 // returns, the change is in effect on all nodes.
 func (e *Engine) ChangeCustomerKeys(ctx context.Context, bucket string, change CustomerKeyChange) (customerkey.List, error) {
-	if err := e.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
+	if err := e.catalog.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
 		return customerkey.List{}, err
 	}
-	for try := 1; ; try++ {
-		e.InvalidateBucket(bucket)
-		list, err := e.tryChangeCustomerKeys(ctx, bucket, change)
-		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
-			return list, err
-		}
-	}
+	return retryConflicts(func() (customerkey.List, error) { return e.tryChangeCustomerKeys(ctx, bucket, change) })
 }
 
 func (e *Engine) tryChangeCustomerKeys(ctx context.Context, bucket string, change CustomerKeyChange) (customerkey.List, error) {
-	b, err := e.lookupBucket(ctx, bucket)
+	e.catalog.invalidate(bucket)
+	b, err := e.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return customerkey.List{}, err
 	}
@@ -69,7 +63,7 @@ func (e *Engine) tryChangeCustomerKeys(ctx context.Context, bucket string, chang
 	}
 	doc, err := r.Encode()
 	if err == nil {
-		_, err = e.UpdateBucket(ctx, bucket, BucketChange{Documents: map[string][]byte{DocumentCustomerKeys: doc}, IfRevision: b.Revision})
+		_, err = e.catalog.updateBucket(ctx, bucket, BucketChange{Documents: map[string][]byte{DocumentCustomerKeys: doc}, IfRevision: b.Revision})
 	}
 	return r.List, err
 }
@@ -112,24 +106,6 @@ func checkNameIsNoKey(r *customerkey.Registry, name string, key *seal.CustomerKe
 	return nil
 }
 
-// requireLevelForKeys returns an error if some nodes may not support rotation or registered keys.
-func (e *Engine) requireLevelForKeys(ctx context.Context, required release.Level) error {
-	level, err := e.awaitLevel(ctx, required)
-	if err == nil && level < required {
-		return kind.New(kind.InvalidRequest, `Key rotation and registered keys are not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
-	}
-	return err
-}
-
-// keyRegistry returns the current registry of a bucket. It is empty unless the bucket has opted in.
-func (e *Engine) keyRegistry(ctx context.Context, bucket string) (*customerkey.Registry, error) {
-	b, err := e.lookupBucket(ctx, bucket)
-	if err != nil {
-		return nil, err
-	}
-	return customerkey.Decode(b.Documents[DocumentCustomerKeys])
-}
-
 // registeredName returns the name of key in r, or "" if key is nil or not registered.
 func registeredName(r *customerkey.Registry, key *seal.CustomerKey) (string, error) {
 	if key == nil || len(r.Keys) == 0 {
@@ -140,8 +116,12 @@ func registeredName(r *customerkey.Registry, key *seal.CustomerKey) (string, err
 }
 
 // lookupKeyName returns the name under which the bucket of t has registered key, or "".
-func (e *Engine) lookupKeyName(ctx context.Context, t target, key *seal.CustomerKey) (string, error) {
-	r, err := e.keyRegistry(ctx, t.bucketName)
+func (bc *bucketCatalog) lookupKeyName(ctx context.Context, t target, key *seal.CustomerKey) (string, error) {
+	b, err := bc.lookupBucket(ctx, t.bucketName)
+	if err != nil {
+		return "", err
+	}
+	r, err := customerkey.Decode(b.Documents[DocumentCustomerKeys])
 	if err != nil {
 		return "", err
 	}

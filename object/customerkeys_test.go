@@ -176,7 +176,7 @@ func TestFingerprintsDifferBetweenBuckets(t *testing.T) {
 	for _, bucket := range []string{"b", "c"} {
 		_, err := s.ChangeCustomerKeys(t.Context(), bucket, CustomerKeyChange{Name: "one", Register: newCustomerKey(t, 1)})
 		must(t, err)
-		r, err := s.keyRegistry(t.Context(), bucket)
+		r, err := s.keyRegistry(bucket)
 		must(t, err)
 		registries = append(registries, r)
 	}
@@ -203,4 +203,11 @@ func TestReplicaKeyIsAdmittedByName(t *testing.T) {
 			t.Errorf("%q: %v, want %v", name, err, want)
 		}
 	}
+}
+
+// keyRegistry returns the registered keys of a bucket, including their fingerprints.
+func (s *testStore) keyRegistry(bucket string) (*customerkey.Registry, error) {
+	b, err := s.HeadBucket(s.t.Context(), bucket)
+	must(s.t, err)
+	return customerkey.Decode(b.Documents[DocumentCustomerKeys])
 }

@@ -107,7 +107,7 @@ func TestCompleteAcceptsLegacyParts(t *testing.T) {
 			key, err := s.unwrapUploadKey(t.Context(), u, way.Customer, at)
 			must(t, err)
 			old, body := s.randomBytes(MinPartSize), s.randomBytes(100)
-			stored, err := s.Engine.storeBody(t.Context(), bodySpec{group: at.group, number: 1, body: bytes.NewReader(old), size: MinPartSize, objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), checksum: sent})
+			stored, err := s.Engine.writer.storeBody(t.Context(), bodySpec{group: at.group, number: 1, body: bytes.NewReader(old), size: MinPartSize, objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), checksum: sent})
 			must(t, err)
 			cmd := s.newCommand(at)
 			cmd.Op = &metapb.Command_PutPart{PutPart: &metapb.PutPart{UploadId: u.UploadId, Part: stored.part}}

@@ -29,7 +29,7 @@ func (e *Engine) Delete(ctx context.Context, r DeleteRequest) (DeleteResult, err
 		}
 	}
 	cmd := e.newCommand(t)
-	if e.protocolLevel() >= release.Replication && r.VersionID == "" {
+	if e.catalog.protocolLevel() >= release.Replication && r.VersionID == "" {
 		del.Replication, cmd.Needs = initialReplicationStatus(t.events), max(cmd.Needs, uint32(release.Replication))
 	}
 	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: del}

@@ -1,6 +1,10 @@
 // Package object implements the object storage engine. It is the only package that combines object
 // data with metadata, and it does not depend on HTTP.
 //
+// An Engine commits and queries versions and uploads. It delegates the rest to four components, none
+// of which calls the Engine: bucketCatalog (bucket records and the protocol level), quotaManager
+// (usage and quotas), dataWriter (bodies to shards) and dataReader (shards to bytes).
+//
 // # Writes
 //
 // A PUT takes the bucket's record from a cache and reads the body once, directly into shard blocks.

@@ -70,7 +70,7 @@ func (e *Engine) wrapObjectKey(ctx context.Context, key *seal.ObjectKey, spec en
 	if err != nil {
 		return nil, err
 	}
-	name, err := e.lookupKeyName(ctx, t, spec.customer)
+	name, err := e.catalog.lookupKeyName(ctx, t, spec.customer)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +154,7 @@ func (e *Engine) unwrapUploadKey(ctx context.Context, u *metapb.Upload, customer
 	key, err := e.unwrapObjectKey(ctx, u.Envelope, customerKey, t, u.VersionId)
 	switch kind.Of(err) {
 	case kind.SSECNotApplicable, kind.SSECRequired:
-		return nil, kind.New(kind.SSECPartRequired, "The multipart upload initiate requested encryption. Subsequent part requests must include the appropriate encryption parameters.")
+		return nil, errUploadKeyRequired()
 	case kind.SSECWrongKey:
 		return nil, kind.New(kind.SSECPartMismatch, "The provided encryption parameters did not match the ones used originally.")
 	}

@@ -123,17 +123,13 @@ func (c *Config) validate() error {
 
 // Engine implements the operations of an object store. It is safe for concurrent use.
 type Engine struct {
-	cfg        Config
-	buckets    bucketCache
-	readers    activeReads
-	quotaLock  chan struct{} // held by the request that is moving quota shares between groups
-	gates      quotaGates
+	cfg        Config // shared with the components
+	catalog    bucketCatalog
+	quotas     quotaManager
+	reader     dataReader
+	writer     dataWriter
 	readEvents readEventBuffer
-	suspects   suspectData
-	readRepair readRepair
 	origins    atomic.Pointer[Origins]
-	// seenLevel is the highest protocol level found in any bucket's settings.
-	seenLevel atomic.Uint32
 }
 
 // New returns an Engine with the given configuration.
@@ -141,8 +137,15 @@ func New(cfg Config) (*Engine, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	return &Engine{cfg: cfg, quotaLock: make(chan struct{}, 1), buckets: newBucketCache(), readers: activeReads{reads: map[*activeRead]struct{}{}},
-		readRepair: readRepair{running: map[id.Data]chan struct{}{}, stop: make(chan struct{})}}, nil
+	e := &Engine{cfg: cfg}
+	e.catalog = bucketCatalog{cfg: &e.cfg, buckets: bucketCache{m: map[string]bucketRecord{}, invalidatedAt: map[string]time.Time{}}}
+	e.quotas = quotaManager{cfg: &e.cfg, catalog: &e.catalog, quotaLock: make(chan struct{}, 1)}
+	e.reader = dataReader{
+		cfg: &e.cfg, readers: activeReads{reads: map[*activeRead]struct{}{}},
+		readRepair: readRepair{running: map[id.Data]chan struct{}{}, stop: make(chan struct{})},
+	}
+	e.writer = dataWriter{cfg: &e.cfg}
+	return e, nil
 }
 
 // target identifies a key in an existing bucket. It also records which metadata group owns the key.
@@ -174,7 +177,7 @@ func (e *Engine) resolveTarget(ctx context.Context, bucket, key string) (target,
 	if len(key) > MaxKeyLen {
 		return target{}, kind.New(kind.KeyTooLong, "Your key is too long")
 	}
-	b, err := e.lookupBucket(ctx, bucket)
+	b, err := e.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return target{}, err
 	}
@@ -187,7 +190,7 @@ func (e *Engine) resolveTarget(ctx context.Context, bucket, key string) (target,
 // the meantime, the previous version must be kept. If the bucket was deleted and recreated, t is
 // returned unchanged, and the group will reject the old bucket ID.
 func (e *Engine) refreshTarget(ctx context.Context, t target, events EventsFunc) (target, error) {
-	b, err := e.lookupBucket(ctx, t.bucketName)
+	b, err := e.catalog.lookupBucket(ctx, t.bucketName)
 	if err != nil || b.id != t.bucket {
 		return t, err
 	}
@@ -211,7 +214,7 @@ func (e *Engine) refreshEvents(ctx context.Context, t target, events EventsFunc)
 // newCommand returns a command for the key of t. The caller sets its operation.
 func (e *Engine) newCommand(t target) *metapb.Command {
 	// Replicas that run an older release would halt on a command that contains events.
-	if e.protocolLevel() < release.Outbox {
+	if e.catalog.protocolLevel() < release.Outbox {
 		t.events = nil
 	}
 	cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: t.bucket[:], Key: t.key}
@@ -244,7 +247,7 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 			res, err = e.resolveOutcome(ctx, t, cmd, err)
 		}
 		if kind.Is(err, kind.QuotaExceeded) && try <= maxQuotaTransfers {
-			if err := e.transferQuota(ctx, t, bytesAdded(cmd)); err != nil {
+			if err := e.quotas.transferQuota(ctx, t, bytesAdded(cmd)); err != nil {
 				return nil, err
 			}
 			continue
@@ -252,8 +255,8 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 		if !kind.Is(err, kind.NoSuchBucket) {
 			return res, err
 		}
-		e.InvalidateBucket(t.bucketName)
-		b, lookupErr := e.lookupBucket(ctx, t.bucketName)
+		e.catalog.invalidate(t.bucketName)
+		b, lookupErr := e.catalog.lookupBucket(ctx, t.bucketName)
 		switch {
 		case lookupErr != nil:
 			return nil, lookupErr
@@ -262,7 +265,7 @@ func (e *Engine) commit(ctx context.Context, t target, cmd *metapb.Command) (*me
 		case try > maxCommitAttempts:
 			return nil, kind.Wrap(kind.Unavailable, err, "the bucket is being deleted")
 		case try == maxCommitAttempts:
-			if err := e.cancelStalledDeletion(ctx, t); err != nil {
+			if err := e.catalog.cancelStalledDeletion(ctx, t); err != nil {
 				return nil, err
 			}
 			continue
@@ -278,4 +281,14 @@ func sleep(ctx context.Context, d time.Duration) error {
 		return kind.Wrap(kind.Canceled, err, "request canceled")
 	}
 	return nil
+}
+
+// retryConflicts calls try until it returns anything but kind.Conflict, at most maxCommitAttempts
+// times.
+func retryConflicts[T any](try func() (T, error)) (T, error) {
+	for attempt := 1; ; attempt++ {
+		if res, err := try(); !kind.Is(err, kind.Conflict) || attempt == maxCommitAttempts {
+			return res, err
+		}
+	}
 }

@@ -3,17 +3,14 @@ package object
 import (
 	"context"
 	"encoding/hex"
-	"maps"
-	"strconv"
+	"slices"
 	"sync"
 	"time"
 
 	"holdfast/bucket/notification"
 	"holdfast/cluster/outbox"
 	"holdfast/internal/id"
-	"holdfast/internal/kind"
 	"holdfast/internal/release"
-	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
 
@@ -22,70 +19,6 @@ const DocumentEvents = "notification"
 
 // DocumentLogging is the name of the bucket setting that holds the access logging configuration.
 const DocumentLogging = "logging"
-
-const (
-	// levelWaitTimeout is how long a request waits for the required protocol level. A new cluster
-	// raises its level within a second.
-	levelWaitTimeout  = 3 * time.Second
-	levelPollInterval = 100 * time.Millisecond
-)
-
-// documentLevel is the name of a bucket setting that stores the cluster's protocol level. It is
-// written together with the event or replication rules, so a node that reads the rules also learns
-// the level, even if its view of the cluster is stale.
-const documentLevel = "rules-level"
-
-// protocolLevel returns the highest cluster protocol level known to this node.
-func (e *Engine) protocolLevel() release.Level {
-	return max(e.cfg.Level(), release.Level(e.seenLevel.Load()))
-}
-
-// recordBucketLevel updates the protocol level known to this node if the settings of b contain a
-// higher level.
-func (e *Engine) recordBucketLevel(b *bucketRecord) {
-	if n, err := strconv.ParseUint(string(b.Documents[documentLevel]), 10, 32); err == nil && release.Level(n) > e.protocolLevel() {
-		e.seenLevel.Store(uint32(n))
-	}
-}
-
-// requireLevelForRules checks that the cluster supports a change to event notifications,
-// replication or access logging. It returns an error if any node still runs an old release that
-// would lose events or log lines. Otherwise it records the current protocol level in the change.
-func (e *Engine) requireLevelForRules(ctx context.Context, change *BucketChange) error {
-	required := release.Outbox
-	switch {
-	case len(change.Documents[DocumentLogging]) > 0:
-		required = release.AccessLogs
-	case len(change.Documents[DocumentEvents]) == 0 && len(change.Documents[DocumentReplication]) == 0:
-		return nil
-	}
-	level, err := e.awaitLevel(ctx, required)
-	if err != nil {
-		return err
-	}
-	if level < required {
-		return kind.New(kind.InvalidRequest, `Event notifications, replication and access logs are not available until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
-	}
-	change.Documents = maps.Clone(change.Documents)
-	change.Documents[documentLevel] = []byte(strconv.FormatUint(uint64(level), 10))
-	return nil
-}
-
-// awaitLevel waits up to levelWaitTimeout for the cluster to reach the required protocol level. It
-// returns the last level that it saw.
-func (e *Engine) awaitLevel(ctx context.Context, required release.Level) (release.Level, error) {
-	level := e.protocolLevel()
-	for end := e.cfg.Now().Add(levelWaitTimeout); level < required; {
-		a, _ := e.cfg.Metadata.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetCluster{GetCluster: &metapb.GetCluster{}}})
-		if level = release.Level(a.GetCluster().GetLevel()); level >= required || e.cfg.Now().After(end) {
-			break
-		}
-		if err := sleep(ctx, levelPollInterval); err != nil {
-			return 0, err
-		}
-	}
-	return level, nil
-}
 
 // MatchEventRules returns the subscribers whose notification rules match key, or nil if there are
 // none. The rules are matched against markerEvent if the command creates a delete marker, and
@@ -157,15 +90,8 @@ func (e *Engine) flushReadEvents() {
 	ctx, cancel := context.WithTimeout(context.Background(), readEventFlushTimeout)
 	defer cancel()
 	for box, all := range events {
-		for len(all) > 0 {
-			n := min(len(all), eventBatchSize)
-			post := &metapb.PostEvents{Target: box.target, Events: all[:n], Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
-			cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: box.bucket[:], Needs: uint32(release.Outbox), Op: &metapb.Command_PostEvents{PostEvents: post}}
-			if _, err := e.cfg.Metadata.Apply(ctx, box.group, cmd); err != nil {
-				e.cfg.Logger.Debug("cannot store read events; dropping them", "target", box.target, "events", len(all), "error", err)
-				break
-			}
-			all = all[n:]
+		if err := e.postEvents(ctx, box, all); err != nil {
+			e.cfg.Logger.Debug("cannot store read events; dropping them", "target", box.target, "events", len(all), "error", err)
 		}
 	}
 }
@@ -178,11 +104,11 @@ type EventsStatus struct {
 
 // EventsStatus returns the combined event status of all groups.
 func (e *Engine) EventsStatus(ctx context.Context) (EventsStatus, error) {
-	if e.protocolLevel() < release.Outbox { // no outboxes exist yet, and older nodes do not support the query
+	if e.catalog.protocolLevel() < release.Outbox { // no outboxes exist yet, and older nodes do not support the query
 		return EventsStatus{}, nil
 	}
 	all := make([]EventsStatus, e.cfg.Metadata.Groups())
-	err := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+	err := e.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		one := &all[group-1]
 		q := &metapb.ListOutboxes{}
 		for {
@@ -207,12 +133,51 @@ func (e *Engine) EventsStatus(ctx context.Context) (EventsStatus, error) {
 
 // DeleteTargetState deletes the delivery state of a removed event target from all groups.
 func (e *Engine) DeleteTargetState(ctx context.Context, target string) error {
-	if e.protocolLevel() < release.Outbox {
+	if e.catalog.protocolLevel() < release.Outbox {
 		return nil
 	}
-	return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+	return e.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		ack := &metapb.AckEvents{States: []*metapb.TargetState{{Target: target, Forget: true}}}
 		_, err := e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Needs: uint32(release.Outbox), Op: &metapb.Command_AckEvents{AckEvents: ack}})
 		return err
 	})
+}
+
+// postEvents appends events to an outbox, in batches of eventBatchSize.
+func (e *Engine) postEvents(ctx context.Context, box outboxKey, events []*metapb.Event) error {
+	for batch := range slices.Chunk(events, eventBatchSize) {
+		post := &metapb.PostEvents{Target: box.target, Events: batch, Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}
+		cmd := &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: box.bucket[:], Needs: uint32(release.Outbox), Op: &metapb.Command_PostEvents{PostEvents: post}}
+		if _, err := e.cfg.Metadata.Apply(ctx, box.group, cmd); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// PendingEvents returns the events of a bucket that have not yet been delivered to target. It
+// returns up to limit events per group, oldest first.
+func (e *Engine) PendingEvents(ctx context.Context, bucket, target string, limit int) ([]*metapb.Event, error) {
+	b, err := e.catalog.lookupBucket(ctx, bucket)
+	if err != nil || e.catalog.protocolLevel() < release.Outbox {
+		return nil, err
+	}
+	groups := make([][]*metapb.Event, e.cfg.Metadata.Groups())
+	err = e.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		events := &groups[group-1]
+		for from := uint64(0); len(*events) < limit; {
+			q := &metapb.ReadOutbox{Bucket: b.id[:], Target: target, From: from, Limit: uint32(limit - len(*events))}
+			a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: q}})
+			if err != nil {
+				return err
+			}
+			*events = append(*events, a.Events...)
+			if !a.Truncated || len(a.Events) == 0 {
+				return nil
+			}
+			from = a.Events[len(a.Events)-1].Position + 1
+		}
+		return nil
+	})
+	return slices.Concat(groups...), err
 }

@@ -20,10 +20,10 @@ func TestEventsRequireFinishedUpgrade(t *testing.T) {
 	e.cfg.Level = func() release.Level { return release.Base }
 	e.cfg.Now = func() time.Time { now = now.Add(time.Second); return now }
 	change := BucketChange{Documents: map[string][]byte{DocumentEvents: []byte("x")}}
-	if err := e.requireLevelForRules(t.Context(), &change); !kind.Is(err, kind.InvalidRequest) {
+	if err := e.catalog.requireLevelForRules(t.Context(), &change); !kind.Is(err, kind.InvalidRequest) {
 		t.Error(err)
 	}
-	if err := e.requireLevelForRules(t.Context(), &BucketChange{Documents: map[string][]byte{DocumentEvents: nil}}); err != nil {
+	if err := e.catalog.requireLevelForRules(t.Context(), &BucketChange{Documents: map[string][]byte{DocumentEvents: nil}}); err != nil {
 		t.Error(err)
 	}
 	cmd := e.newCommand(target{events: AddSubscriber(nil, &metapb.Subscriber{Target: "dr", Name: ReplicaEvent + "Put"})})
@@ -34,10 +34,10 @@ func TestEventsRequireFinishedUpgrade(t *testing.T) {
 		t.Errorf("QueueForReplication before the upgrade: %v", err)
 	}
 	e.cfg.Level = func() release.Level { return release.Outbox }
-	if err := e.requireLevelForRules(t.Context(), &change); err != nil {
+	if err := e.catalog.requireLevelForRules(t.Context(), &change); err != nil {
 		t.Error(err)
 	}
-	if err := e.requireLevelForRules(t.Context(), &BucketChange{Documents: map[string][]byte{DocumentLogging: []byte("x")}}); !kind.Is(err, kind.InvalidRequest) {
+	if err := e.catalog.requireLevelForRules(t.Context(), &BucketChange{Documents: map[string][]byte{DocumentLogging: []byte("x")}}); !kind.Is(err, kind.InvalidRequest) {
 		t.Errorf("enabling access logs before the upgrade: %v", err)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"holdfast/bucket/customerkey"
-	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
@@ -90,12 +89,9 @@ func (e *Engine) admitCommand(ctx context.Context, t target, cmd *metapb.Command
 // Otherwise it returns the revision of the bucket that it checked. If the key is available, admitKey
 // updates the key name in env.
 func (e *Engine) admitKey(ctx context.Context, t target, env *metapb.Envelope) (revision uint64, err error) {
-	b, err := e.lookupBucket(ctx, t.bucketName)
+	b, err := e.catalog.lookupTargetBucket(ctx, t)
 	if err != nil {
 		return 0, err
-	}
-	if b.id != t.bucket {
-		return 0, kind.New(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	r, err := customerkey.Decode(b.Documents[DocumentCustomerKeys])
 	if err != nil {
@@ -129,19 +125,6 @@ func (e *Engine) precheckKey(ctx context.Context, t target, env *metapb.Envelope
 		_, err = e.admitKey(ctx, t, env)
 	}
 	return err
-}
-
-// newWriteEnvelope is like newEnvelope, but rejects an SSE-C key that the bucket does not accept.
-func (e *Engine) newWriteEnvelope(ctx context.Context, spec encryptionSpec, t target, v id.Version) (*seal.ObjectKey, *metapb.Envelope, error) {
-	key, env, err := e.newEnvelope(ctx, spec, t, v)
-	if err == nil {
-		err = e.precheckKey(ctx, t, env)
-	}
-	if err != nil {
-		key.Zero()
-		return nil, nil, err
-	}
-	return key, env, nil
 }
 
 // admitReplicaKey records the key name that another site reports for env, and returns an error if

@@ -31,7 +31,7 @@ func newKeyedStore(t *testing.T) *testStore {
 
 func (s *testStore) fenceKeys() {
 	s.t.Helper()
-	b, err := s.lookupBucket(s.t.Context(), "b")
+	b, err := s.catalog.lookupBucket(s.t.Context(), "b")
 	must(s.t, err)
 	must(s.t, s.fenceKeyWrites(s.t.Context(), b))
 }
@@ -250,7 +250,7 @@ func TestFenceRequiresFinishedUpgrade(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		s := newStore(t)
 		s.cfg.Level = func() release.Level { return release.KeyFences - 1 }
-		b, err := s.lookupBucket(t.Context(), "b")
+		b, err := s.catalog.lookupBucket(t.Context(), "b")
 		must(t, err)
 		s.cfg.Metadata = &delayedMetadata{s.meta, func(cmd *metapb.Command) { t.Errorf("a %T was proposed", cmd.Op) }}
 		wantKind(t, s.fenceKeyWrites(t.Context(), b), kind.InvalidRequest)

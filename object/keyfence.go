@@ -16,12 +16,10 @@ import (
 // fenceKeyWrites is idempotent, and commits one command per group. It returns kind.InvalidRequest
 // until the cluster upgrade is finished.
 func (e *Engine) fenceKeyWrites(ctx context.Context, b bucketRecord) error {
-	if level, err := e.awaitLevel(ctx, release.KeyFences); err != nil {
+	if _, err := e.catalog.requireLevel(ctx, release.KeyFences, kind.InvalidRequest, "Writes in progress cannot be ruled out"); err != nil {
 		return err
-	} else if level < release.KeyFences {
-		return kind.New(kind.InvalidRequest, `Writes in progress cannot be ruled out until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
 	}
-	return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+	return e.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		t := target{bucket: b.id, bucketName: b.Name, group: group}
 		cmd := e.newCommand(t)
 		cmd.Needs, cmd.Op = uint32(release.KeyFences), &metapb.Command_FenceKeys{FenceKeys: &metapb.FenceKeys{Revision: b.Revision}}
@@ -50,12 +48,12 @@ func (e *Engine) proposeAdmitted(ctx context.Context, t target, cmd *metapb.Comm
 
 // reloadFencedBucket replaces the cached record of a bucket with a record that passes the fence.
 func (e *Engine) reloadFencedBucket(ctx context.Context, t target, fence uint64) error {
-	e.InvalidateBucket(t.bucketName)
-	b, err := e.lookupBucket(ctx, t.bucketName)
+	e.catalog.invalidate(t.bucketName)
+	b, err := e.catalog.lookupBucket(ctx, t.bucketName)
 	if err == nil && b.id == t.bucket && b.Revision < fence {
 		// The system group was recovered from a backup that predates the fence. A recovery skips the
 		// lost log indexes, so an empty change gives the bucket a higher revision than the fence.
-		_, err = e.UpdateBucket(ctx, t.bucketName, BucketChange{})
+		_, err = e.catalog.updateBucket(ctx, t.bucketName, BucketChange{})
 	}
 	return err
 }

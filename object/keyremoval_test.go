@@ -146,7 +146,7 @@ func TestKeyIsRejectedAsNameUnlessAlreadyStored(t *testing.T) {
 	must(t, register("one", 'k'))
 	wantKind(t, register("old-"+name, 'x'), kind.InvalidArgument)
 
-	r, err := s.keyRegistry(t.Context(), "b")
+	r, err := s.keyRegistry("b")
 	must(t, err)
 	r.Keys = []customerkey.Key{{Name: name}} // as release 0.4.0 would have stored it
 	doc, err := r.Encode()

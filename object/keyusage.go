@@ -32,13 +32,13 @@ type KeyUsageRequest struct {
 // reads only metadata. A page can be empty even though more pages follow.
 func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page customerkey.UsagePage, err error) {
 	// A group leader that runs an older release would not return envelopes.
-	if err := e.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
+	if err := e.catalog.requireLevelForKeys(ctx, release.RegisteredKeys); err != nil {
 		return page, err
 	}
 	if r.Checkpoint {
-		e.InvalidateBucket(r.Bucket)
+		e.catalog.invalidate(r.Bucket)
 	}
-	b, err := e.lookupBucket(ctx, r.Bucket)
+	b, err := e.catalog.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return page, err
 	}

@@ -11,7 +11,7 @@ import (
 
 // List returns a page of keys and common prefixes in order.
 func (e *Engine) List(ctx context.Context, r ListRequest) (ListPage, error) {
-	b, err := e.lookupBucket(ctx, r.Bucket)
+	b, err := e.catalog.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return ListPage{}, err
 	}
@@ -44,7 +44,7 @@ func newListEntry(en *metapb.Entry) ListEntry {
 // ListUploads returns a page of incomplete uploads and common prefixes, sorted by key and then by
 // upload ID, which encodes the creation time.
 func (e *Engine) ListUploads(ctx context.Context, r ListUploadsRequest) (UploadsPage, error) {
-	b, err := e.lookupBucket(ctx, r.Bucket)
+	b, err := e.catalog.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return UploadsPage{}, err
 	}
@@ -107,7 +107,7 @@ func (e *Engine) mergeListings(ctx context.Context, limit int, fetch fetchPageFu
 	for i := range cursors {
 		cursors[i] = &groupCursor{group: meta.SystemGroup + 1 + uint32(i), more: true}
 	}
-	err := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+	err := e.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		return cursors[group-1].fill(ctx, fetch, batchSize)
 	})
 	if err != nil {

@@ -105,7 +105,7 @@ func (e *Engine) nextBucketName(ctx context.Context, current string) (string, er
 
 // findLostInGroup scans one page of a bucket's versions in a single group.
 func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
-	b, err := e.lookupBucket(ctx, pos.Bucket)
+	b, err := e.catalog.lookupBucket(ctx, pos.Bucket)
 	if err != nil {
 		return nil, err
 	}

@@ -75,7 +75,7 @@ func TestReadFollowsMovedShards(t *testing.T) {
 
 func (s *testStore) manifest(key string) *metapb.Manifest {
 	s.t.Helper()
-	b, err := s.lookupBucket(s.t.Context(), "b")
+	b, err := s.catalog.lookupBucket(s.t.Context(), "b")
 	must(s.t, err)
 	tg, err := s.resolveTarget(s.t.Context(), "b", key)
 	must(s.t, err)

@@ -23,7 +23,7 @@ func TestVersionTimesIncreaseDespiteClockSkew(t *testing.T) {
 	}
 	_, err := s.Delete(t.Context(), DeleteRequest{Bucket: "b", Key: "k"})
 	must(t, err)
-	b, err := s.lookupBucket(t.Context(), "b")
+	b, err := s.catalog.lookupBucket(t.Context(), "b")
 	must(t, err)
 	a, err := s.meta.Query(t.Context(), meta.GroupForKey(s.meta.Groups(), b.id, "k"), &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: &metapb.ListVersions{Limit: 10}}})
 	must(t, err)

@@ -44,7 +44,7 @@ func (e *Engine) SetOrigins(o Origins) { e.origins.Store(&o) }
 
 // SupportsRemoteVersions reports whether all nodes support remote versions, which keep their data
 // in another store.
-func (e *Engine) SupportsRemoteVersions() bool { return e.protocolLevel() >= release.Sources }
+func (e *Engine) SupportsRemoteVersions() bool { return e.catalog.protocolLevel() >= release.Sources }
 
 // adoptWithoutData stores only the metadata of a version.
 func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {

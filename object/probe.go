@@ -31,7 +31,7 @@ func (e *Engine) PutProbe(ctx context.Context, body io.Reader, size int64) (*Pro
 	}
 	const key = "probe"
 	t := target{bucket: bucket, key: key, group: meta.GroupForKey(e.cfg.Metadata.Groups(), bucket, key)}
-	stored, err := e.storeBody(ctx, bodySpec{group: t.group, number: 1, body: body, size: size,
+	stored, err := e.writer.storeBody(ctx, bodySpec{group: t.group, number: 1, body: body, size: size,
 		checksum: newChecksumRequest(metapb.Checksum_CRC64NVME), etagIsMD5: true, onlyPart: true})
 	if err != nil {
 		return nil, err
@@ -39,7 +39,7 @@ func (e *Engine) PutProbe(ctx context.Context, body io.Reader, size int64) (*Pro
 	cmd, start := e.newCommand(t), time.Now()
 	cmd.Op = &metapb.Command_DeleteVersion{DeleteVersion: &metapb.DeleteVersion{NullVersion: true}}
 	if _, err := e.cfg.Metadata.Apply(ctx, t.group, cmd); err != nil {
-		e.discardShards(ctx, stored.part)
+		e.writer.discardShards(ctx, stored.part)
 		return nil, err
 	}
 	return &Probe{engine: e, target: t, part: stored.part, commit: time.Since(start)}, nil
@@ -53,8 +53,8 @@ func (p *Probe) Get(ctx context.Context, w io.Writer) error {
 	if _, err := p.engine.queryVersion(ctx, p.target, "", &metapb.GetVersion{}); err != nil && !kind.Is(err, kind.NoSuchKey) {
 		return err
 	}
-	return p.engine.streamPart(ctx, nil, p.part, 0, int64(p.part.Size), w, nil)
+	return p.engine.reader.streamPart(ctx, nil, p.part, 0, int64(p.part.Size), w, nil)
 }
 
 // Delete deletes the shards, even if ctx is done.
-func (p *Probe) Delete(ctx context.Context) { p.engine.discardShards(ctx, p.part) }
+func (p *Probe) Delete(ctx context.Context) { p.engine.writer.discardShards(ctx, p.part) }

@@ -28,44 +28,55 @@ func (e *Engine) putVersion(ctx context.Context, r PutRequest, version id.Versio
 	if r.Size > MaxPutSize {
 		return PutResult{}, kind.New(kind.EntityTooLarge, "Your proposed upload exceeds the maximum allowed size")
 	}
-	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
-	if err != nil {
-		return PutResult{}, err
-	}
-	t.admission.key = r.Customer
-	objectKey, envelope, err := e.newWriteEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
+	t, objectKey, envelope, err := e.beginPut(ctx, &r, version)
 	if err != nil {
 		return PutResult{}, err
 	}
 	defer objectKey.Zero()
-	if r.Checksum == nil {
-		r.Checksum = newChecksumRequest(metapb.Checksum_CRC64NVME)
-	}
-	if err := e.requireLevelForChecksum(ctx, r.Checksum.Algorithm); err != nil {
-		return PutResult{}, err
-	}
-	s, err := e.storeBody(ctx, bodySpec{group: t.group, number: 1, body: r.Body, size: r.Size,
+	s, err := e.writer.storeBody(ctx, bodySpec{group: t.group, number: 1, body: r.Body, size: r.Size,
 		contentMD5: r.ContentMD5, checksum: r.Checksum, objectKey: objectKey, etagIsMD5: hasMD5ETag(envelope), onlyPart: true})
 	if err != nil {
 		return PutResult{}, err
 	}
 	m := newManifest(version, r.Attributes, s.part)
 	m.Envelope = envelope
-	if m.Checksum, err = e.setObjectChecksum(&metapb.Checksum{Algorithm: r.Checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, s.sum, objectKey); err != nil {
-		e.discardShards(ctx, s.part)
-		return PutResult{}, err
-	}
-	if err := e.checkCommitDeadline(ctx, s); err != nil {
+	m.Checksum, err = e.setObjectChecksum(&metapb.Checksum{Algorithm: r.Checksum.Algorithm, Type: metapb.Checksum_FULL_OBJECT}, s.sum, objectKey)
+	if err := e.writer.keepOrDiscard(ctx, err, s); err != nil {
 		return PutResult{}, err
 	}
 	if t, err = e.refreshTarget(ctx, t, r.Events); err == nil {
 		err = beforeCommit(t)
 	}
 	if err != nil {
-		e.discardShards(ctx, s.part)
+		e.writer.discardShards(ctx, s.part)
 		return PutResult{}, err
 	}
 	return e.commitVersion(ctx, t, m, &metapb.PutVersion{Condition: r.Condition.toProto(), IfSource: ifSource, Versioning: t.versioning}, s.sum)
+}
+
+// beginPut makes the checks that precede the body of a PUT, and sets the default checksum in r. The
+// caller must zero the returned key.
+func (e *Engine) beginPut(ctx context.Context, r *PutRequest, version id.Version) (target, *seal.ObjectKey, *metapb.Envelope, error) {
+	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
+	if err != nil {
+		return t, nil, nil, err
+	}
+	t.admission.key = r.Customer
+	if r.Checksum == nil {
+		r.Checksum = newChecksumRequest(metapb.Checksum_CRC64NVME)
+	}
+	key, envelope, err := e.newEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
+	if err == nil {
+		err = e.precheckKey(ctx, t, envelope)
+	}
+	if err == nil {
+		err = e.catalog.requireLevelForChecksum(ctx, r.Checksum.Algorithm)
+	}
+	if err != nil {
+		key.Zero()
+		return t, nil, nil, err
+	}
+	return t, key, envelope, nil
 }
 
 // newManifest returns the manifest of a single-part object.
@@ -101,9 +112,7 @@ func (e *Engine) commitVersion(ctx context.Context, t target, m *metapb.Manifest
 	res, err := e.commitWithinQuota(ctx, t, cmd, bytesAdded(cmd))
 	if err != nil {
 		if definitelyFailed(err) && len(put.ShareFrom) == 0 {
-			for _, p := range m.Parts {
-				e.discardShards(ctx, p)
-			}
+			e.writer.discardShards(ctx, m.Parts...)
 		}
 		return PutResult{}, err
 	}

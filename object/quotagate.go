@@ -90,9 +90,9 @@ func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Co
 	if t.quota == 0 || size == 0 {
 		return e.commit(ctx, t, cmd)
 	}
-	g := e.gates.acquire(t.bucket, e.cfg.Metadata.Groups())
-	defer e.gates.release(g)
-	if err := e.admitWrite(ctx, g, t, size); err != nil {
+	g := e.quotas.gates.acquire(t.bucket, e.cfg.Metadata.Groups())
+	defer e.quotas.gates.release(g)
+	if err := e.quotas.admitWrite(ctx, g, t, size); err != nil {
 		return nil, err
 	}
 	res, err := e.commit(ctx, t, cmd)
@@ -108,13 +108,13 @@ func (e *Engine) commitWithinQuota(ctx context.Context, t target, cmd *metapb.Co
 // admitWrite adds size to g.inFlight if the write fits within the quota. It always takes a fresh
 // measurement of the bucket before it rejects a write, so space that was just freed can be used
 // immediately.
-func (e *Engine) admitWrite(ctx context.Context, g *quotaGate, t target, size uint64) error {
+func (qm *quotaManager) admitWrite(ctx context.Context, g *quotaGate, t target, size uint64) error {
 	if g.admitOnCredit(t.quota, size) {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
-	for e.measureBucket(ctx, g, t.bucket) {
+	for qm.measureBucket(ctx, g, t.bucket) {
 		if admitted, err := g.admit(t.quota, size); admitted || err != nil {
 			return err
 		}
@@ -159,7 +159,7 @@ func (g *quotaGate) admit(quota, size uint64) (bool, error) {
 // share a measurement, but only if it started after their calls. If a group does not respond, its
 // size is estimated as its previous size plus this node's writes. The result is false if ctx is
 // done before the measurement finishes.
-func (e *Engine) measureBucket(ctx context.Context, g *quotaGate, bucket id.Bucket) bool {
+func (qm *quotaManager) measureBucket(ctx context.Context, g *quotaGate, bucket id.Bucket) bool {
 	g.mu.Lock()
 	previous := g.started
 	g.mu.Unlock()
@@ -180,8 +180,8 @@ func (e *Engine) measureBucket(ctx context.Context, g *quotaGate, bucket id.Buck
 	g.mu.Unlock()
 
 	start := time.Now()
-	_ = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error { // never fails
-		if u, err := e.groupUsage(ctx, bucket, group, measurementTimeout); err == nil {
+	_ = qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error { // never fails
+		if u, err := qm.groupUsage(ctx, bucket, group, measurementTimeout); err == nil {
 			sizes[group-1] = uint64(u.Bytes + u.UploadBytes)
 		} else {
 			sizes[group-1] += included[group-1]

@@ -48,7 +48,7 @@ func (e *Engine) FilterInUse(ids []id.Data) (inUse []id.Data) {
 	for _, d := range ids {
 		wanted[d] = struct{}{}
 	}
-	for _, r := range e.readers.snapshot() {
+	for _, r := range e.reader.readers.snapshot() {
 		for _, p := range r.parts {
 			if len(p.DataId) != id.Size {
 				continue // inline part

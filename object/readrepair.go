@@ -31,14 +31,14 @@ type readRepair struct {
 
 // onChecksumMismatch starts repairing an object that failed checksum verification, so that the
 // client's retry succeeds. It waits until the repair finishes or ctx is done.
-func (e *Engine) onChecksumMismatch(ctx context.Context, version resolvedVersion) {
+func (dr *dataReader) onChecksumMismatch(ctx context.Context, version resolvedVersion) {
 	first := slices.IndexFunc(version.manifest.Parts, func(p *metapb.Part) bool { return len(p.DataId) == id.Size })
 	if first < 0 {
 		return
 	}
-	done := e.readRepair.start(id.Data(version.manifest.Parts[first].DataId), func(ctx context.Context) {
-		err := e.verifyAndRepair(ctx, version, io.Discard)
-		e.cfg.Logger.Error("checksum mismatch while reading object", "bucket", version.Bucket, "key", version.Key, "version", version.VersionID, "still_damaged", err)
+	done := dr.readRepair.start(id.Data(version.manifest.Parts[first].DataId), func(ctx context.Context) {
+		err := dr.verifyAndRepair(ctx, version, io.Discard)
+		dr.cfg.Logger.Error("checksum mismatch while reading object", "bucket", version.Bucket, "key", version.Key, "version", version.VersionID, "still_damaged", err)
 	})
 	select {
 	case <-done:
@@ -84,7 +84,7 @@ func (r *readRepair) start(data id.Data, repair func(context.Context)) <-chan st
 
 // Close stops the engine's background work and waits for it to finish.
 func (e *Engine) Close() {
-	h := &e.readRepair
+	h := &e.reader.readRepair
 	h.mu.Lock()
 	if !h.closed {
 		h.closed = true

@@ -22,7 +22,7 @@ func TestReadRepairContinuesAfterClientDisconnects(t *testing.T) {
 		must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
-		s.onChecksumMismatch(ctx, f)
+		s.reader.onChecksumMismatch(ctx, f)
 		ref, err := shardRefForPart(f.manifest.Parts[0])
 		must(t, err)
 		eventually(t, "all shards are intact", func() bool {
@@ -42,7 +42,7 @@ func TestReadRepairContinuesAfterClientDisconnects(t *testing.T) {
 // the number of repairs is limited, and that Close stops them all.
 func TestReadRepairConcurrencyIsLimited(t *testing.T) {
 	s := newStore(t)
-	h := &s.readRepair
+	h := &s.reader.readRepair
 	begun := make(chan struct{}, 10)
 	work := func(ctx context.Context) {
 		begun <- struct{}{}

@@ -22,7 +22,7 @@ func TestRepairLogsCorruptionSource(t *testing.T) {
 	for want, verdict := range map[string]fanout.Verdict{"read cache": {Intact: []int{0, 1, 2, 3, 4, 5}}, "shards=map[0:[1]]": {Corrupt: []int{1}}} {
 		var log bytes.Buffer
 		s.cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
-		s.repairShards(ref, map[int]fanout.Verdict{0: verdict}, nil)
+		s.reader.repairShards(ref, map[int]fanout.Verdict{0: verdict}, nil)
 		if !strings.Contains(log.String(), want) || strings.Contains(log.String(), "rebuilding") != (len(verdict.Corrupt) > 0) {
 			t.Errorf("logged %q, want %q", &log, want)
 		}

@@ -2,7 +2,6 @@ package object
 
 import (
 	"context"
-	"slices"
 	"strings"
 	"time"
 
@@ -32,7 +31,7 @@ const ReplicaEvent = "Replica:"
 // timestamps must increase in commit order. The bucket may be replicated later, and the destination
 // sorts versions by timestamp.
 func (e *Engine) versionOrder(b *bucketRecord) metapb.Order {
-	if b.Versioning != metapb.Versioning_ENABLED || e.protocolLevel() < release.Outbox {
+	if b.Versioning != metapb.Versioning_ENABLED || e.catalog.protocolLevel() < release.Outbox {
 		return metapb.Order_COMMIT
 	}
 	return metapb.Order_AFTER
@@ -72,10 +71,10 @@ const ReplicaExisting = ReplicaEvent + "Existing"
 
 // QueueForReplication adds existing versions of a bucket to the outbox of a replication target.
 func (e *Engine) QueueForReplication(ctx context.Context, bucket, store string, versions []VersionEntry) error {
-	if e.protocolLevel() < release.Outbox {
-		return errUpgradeIncomplete()
+	if e.catalog.protocolLevel() < release.Outbox {
+		return kind.New(kind.Unavailable, "object: replication is unavailable until the cluster upgrade is finished")
 	}
-	b, err := e.lookupBucket(ctx, bucket)
+	b, err := e.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -91,19 +90,11 @@ func (e *Engine) QueueForReplication(ctx context.Context, bucket, store string, 
 		byGroup[group] = append(byGroup[group], event)
 	}
 	for group, events := range byGroup {
-		for page := range slices.Chunk(events, eventBatchSize) {
-			cmd := &metapb.Command{NowMs: now, Bucket: b.id[:], Needs: uint32(release.Outbox), Op: &metapb.Command_PostEvents{
-				PostEvents: &metapb.PostEvents{Target: store, Events: page, Keep: outbox.MaxEventsPerOutbox, KeepAll: outbox.MaxEventsPerGroup}}}
-			if _, err := e.cfg.Metadata.Apply(ctx, group, cmd); err != nil {
-				return err
-			}
+		if err := e.postEvents(ctx, outboxKey{group, b.id, store}, events); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-func errUpgradeIncomplete() error {
-	return kind.New(kind.Unavailable, "object: replication is unavailable until the cluster upgrade is finished")
 }
 
 // Replica describes the current state of a version in another cluster.
@@ -157,7 +148,7 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 		return 0, err
 	}
 	switch {
-	case e.protocolLevel() < release.Replication:
+	case e.catalog.protocolLevel() < release.Replication:
 		return 0, kind.New(kind.InvalidBucketState, "The destination cluster cannot accept replicas until its upgrade is finished. On that cluster, run: holdfast admin upgrade finish")
 	case t.versioning != metapb.Versioning_ENABLED:
 		return 0, kind.New(kind.InvalidBucketState, "Versioning must be 'Enabled' on the destination bucket to replicate to it")
@@ -233,7 +224,7 @@ func (e *Engine) applyReplicaTagsAndLocks(ctx context.Context, t target, r *Repl
 	}
 	cmd := e.newCommand(t)
 	cmd.Needs = max(cmd.Needs, uint32(release.Replication))
-	if e.protocolLevel() >= release.ReplicaTies {
+	if e.catalog.protocolLevel() >= release.ReplicaTies {
 		cmd.Needs = max(cmd.Needs, uint32(release.ReplicaTies))
 	}
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}

@@ -62,7 +62,10 @@ func (e *Engine) acceptReplicaParts(ctx context.Context, t target, r *Replica) (
 func (e *Engine) openReplicaUpload(ctx context.Context, t target, a *Adoption, create bool) (u *metapb.Upload, parts []*metapb.Part, done bool, err error) {
 	uploadID, err := e.findReplicaUpload(ctx, t, a.ID)
 	if err == nil && uploadID == "" && create {
-		if err = e.createReplicaUpload(ctx, t, a); err == nil {
+		var key *seal.ObjectKey
+		_, key, err = e.createAdoptionUpload(ctx, t, a, ReplicationInitiator)
+		key.Zero()
+		if err == nil {
 			uploadID, err = e.findReplicaUpload(ctx, t, a.ID)
 		}
 	}
@@ -126,22 +129,4 @@ func (e *Engine) findReplicaUpload(ctx context.Context, t target, version id.Ver
 			return uploadID, nil
 		}
 	}
-}
-
-// createReplicaUpload creates an upload with a new ID to receive the parts of a replicated version.
-func (e *Engine) createReplicaUpload(ctx context.Context, t target, a *Adoption) error {
-	upload, err := id.NewUpload(e.cfg.Now(), e.cfg.Rand)
-	if err != nil {
-		return err
-	}
-	key, envelope, err := e.newAdoptionEnvelope(ctx, t, a)
-	if err != nil {
-		return err
-	}
-	key.Zero()
-	t.admission = a.keyAdmission(nil)
-	cmd := e.newCommand(t)
-	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: e.newAdoptionUpload(a, upload, envelope, ReplicationInitiator)}}
-	_, err = e.commit(ctx, t, cmd)
-	return err
 }

@@ -109,7 +109,10 @@ func TestLegacyReplicaUploadIsRestarted(t *testing.T) {
 	at, err := s.resolveTarget(t.Context(), "b", "k")
 	must(t, err)
 	r := a.replica(1, 1)
-	old := s.newAdoptionUpload(&r.Adoption, id.Upload(r.ID), nil, ReplicationInitiator)
+	old := &metapb.Upload{UploadId: r.ID[:], VersionId: r.ID[:], InitiatedMs: s.cfg.Now().UnixMilli(), Initiator: ReplicationInitiator}
+	if r.Checksum != nil {
+		old.ChecksumAlgorithm, old.ChecksumType = r.Checksum.Algorithm, r.Checksum.Type
+	}
 	cmd := s.newCommand(at)
 	cmd.Op = &metapb.Command_CreateUpload{CreateUpload: &metapb.CreateUpload{Upload: old}}
 	_, err = s.commit(t.Context(), at, cmd)

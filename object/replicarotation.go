@@ -22,7 +22,7 @@ func isNewerEnvelope(env, old *metapb.Envelope) bool {
 
 // TracksDeliveries reports whether all nodes can record the destinations of an SSE-C version, and
 // change a key name without replacing the envelope.
-func (e *Engine) TracksDeliveries() bool { return e.protocolLevel() >= release.Deliveries }
+func (e *Engine) TracksDeliveries() bool { return e.catalog.protocolLevel() >= release.Deliveries }
 
 // withKeyName returns a copy of env with another key name.
 func withKeyName(env *metapb.Envelope, name string, claimed bool) *metapb.Envelope {

@@ -29,15 +29,10 @@ type RewrapRequest struct {
 // succeeds without making a change. If OldKey equals NewKey, it only records the key's registered
 // name, which a lock does not prevent.
 func (e *Engine) Rewrap(ctx context.Context, r RewrapRequest) (Info, error) {
-	if err := e.requireLevelForKeys(ctx, release.KeyRotation); err != nil {
+	if err := e.catalog.requireLevelForKeys(ctx, release.KeyRotation); err != nil {
 		return Info{}, err
 	}
-	for try := 1; ; try++ {
-		info, err := e.tryRewrap(ctx, &r)
-		if !kind.Is(err, kind.Conflict) || try == maxCommitAttempts {
-			return info, err
-		}
-	}
+	return retryConflicts(func() (Info, error) { return e.tryRewrap(ctx, &r) })
 }
 
 func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) {
@@ -159,7 +154,7 @@ func (e *Engine) commitEnvelope(ctx context.Context, t target, old *metapb.Manif
 		cmd.Needs = max(cmd.Needs, uint32(release.Deliveries))
 	}
 	cmd.Op = &metapb.Command_UpdateVersion{UpdateVersion: u}
-	if ifCurrent && e.protocolLevel() >= release.AtomicRotation {
+	if ifCurrent && e.catalog.protocolLevel() >= release.AtomicRotation {
 		u.IfCurrent, cmd.Needs = true, max(cmd.Needs, uint32(release.AtomicRotation))
 	}
 	res, err := e.commit(ctx, t, cmd)

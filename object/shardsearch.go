@@ -16,12 +16,12 @@ import (
 // For an inconsistent stripe, it first tries the data on which a majority of the shards agree. If
 // there is no majority or the MD5 does not match, it tries every combination of shards. Each
 // combination is applied to all inconsistent stripes of a part.
-func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched bool, sink io.Writer, corruptIDs *corruptDataIDs) error {
+func (dr *dataReader) findCorruptShards(ctx context.Context, span md5Span, md5Matched bool, sink io.Writer, corruptIDs *corruptDataIDs) error {
 	var refs []fanout.Ref
 	for _, useMajority := range []bool{true, false} {
 		search := fanout.NewSearch(md5.New(), useMajority)
 		var err error
-		if refs, err = e.searchSpan(ctx, search, span, sink); md5Matched && kind.Is(err, kind.Corrupt) {
+		if refs, err = dr.searchSpan(ctx, search, span, sink); md5Matched && kind.Is(err, kind.Corrupt) {
 			return nil // the search hit its limit; treat it as inconclusive, as below
 		} else if err != nil {
 			return err
@@ -31,7 +31,7 @@ func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched
 				// If a read returned corrupt data although all shards are intact, the corruption
 				// must be in a cache.
 				if stripes := corrupt[ref.Data]; len(stripes) > 0 || len(corrupt) == 0 && !md5Matched {
-					e.repairShards(ref, stripes, corruptIDs)
+					dr.repairShards(ref, stripes, corruptIDs)
 				}
 			}
 			return nil
@@ -51,7 +51,7 @@ func (e *Engine) findCorruptShards(ctx context.Context, span md5Span, md5Matched
 
 // searchSpan adds the parts of span to search, and writes each decoded stripe to sink. It returns
 // the parts that are erasure-coded.
-func (e *Engine) searchSpan(ctx context.Context, search *fanout.Search, span md5Span, sink io.Writer) ([]fanout.Ref, error) {
+func (dr *dataReader) searchSpan(ctx context.Context, search *fanout.Search, span md5Span, sink io.Writer) ([]fanout.Ref, error) {
 	var refs []fanout.Ref
 	for _, p := range span.parts {
 		if len(p.DataId) == 0 {
@@ -65,7 +65,7 @@ func (e *Engine) searchSpan(ctx context.Context, search *fanout.Search, span md5
 		refs = append(refs, ref)
 		search.StartPart(ref)
 		for n := range ref.Layout.Stripes() {
-			s, err := e.cfg.Shards.ReadStripe(ctx, ref, n)
+			s, err := dr.cfg.Shards.ReadStripe(ctx, ref, n)
 			if err != nil {
 				return nil, err
 			}

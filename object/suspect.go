@@ -19,27 +19,22 @@ type suspectData struct {
 	ids map[id.Data]struct{}
 }
 
-// MarkSuspect marks encrypted data as possibly corrupt, so that subsequent reads check all of its
-// shards.
-func (e *Engine) MarkSuspect(data []id.Data) {
-	d := &e.suspects
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.ids == nil || len(d.ids) >= maxSuspectData {
-		d.ids = map[id.Data]struct{}{}
+func (s *suspectData) add(data ...id.Data) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ids == nil || len(s.ids) >= maxSuspectData {
+		s.ids = map[id.Data]struct{}{}
 	}
 	for _, data := range data {
-		d.ids[data] = struct{}{}
+		s.ids[data] = struct{}{}
 	}
 }
 
-// ClearSuspect removes the mark that MarkSuspect set on the given data.
-func (e *Engine) ClearSuspect(data ...id.Data) {
-	d := &e.suspects
-	d.mu.Lock()
-	defer d.mu.Unlock()
+func (s *suspectData) remove(data ...id.Data) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, data := range data {
-		delete(d.ids, data)
+		delete(s.ids, data)
 	}
 }
 

@@ -17,45 +17,26 @@ import (
 // and then calls readTail to get the short remainder. The object is stored in up to two parts but
 // appears to readers as a single-part object.
 func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() ([]byte, error)) (PutResult, error) {
-	t, err := e.resolveTarget(ctx, r.Bucket, r.Key)
-	if err != nil {
-		return PutResult{}, err
-	}
 	version, err := id.Random[id.Version](e.cfg.Rand)
 	if err != nil {
 		return PutResult{}, err
 	}
-	t.admission.key = r.Customer
-	objectKey, envelope, err := e.newWriteEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
+	t, objectKey, envelope, err := e.beginPut(ctx, &r, version)
 	if err != nil {
 		return PutResult{}, err
 	}
 	defer objectKey.Zero()
-	if r.Checksum == nil {
-		r.Checksum = newChecksumRequest(metapb.Checksum_CRC64NVME)
-	}
-	if err := e.requireLevelForChecksum(ctx, r.Checksum.Algorithm); err != nil {
-		return PutResult{}, err
-	}
 	objectDigests := newDigests(hasMD5ETag(envelope) || r.ContentMD5 != nil, false, r.Checksum)
-	pieces, err := e.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, readTail)
+	pieces, err := e.writer.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, readTail)
 	var m *metapb.Manifest
 	var sum []byte
 	if err == nil {
 		m, sum, err = e.buildJoinedManifest(version, pieces, &r, objectDigests, objectKey, hasMD5ETag(envelope))
 	}
-	for _, s := range pieces {
-		if err == nil {
-			err = e.checkCommitDeadline(ctx, s)
-		}
-	}
 	if err == nil {
 		t, err = e.refreshTarget(ctx, t, r.Events)
 	}
-	if err != nil {
-		for _, s := range pieces {
-			e.discardShards(ctx, s.part)
-		}
+	if err := e.writer.keepOrDiscard(ctx, err, pieces...); err != nil {
 		return PutResult{}, err
 	}
 	m.Envelope = envelope
@@ -82,9 +63,9 @@ func (e *Engine) buildJoinedManifest(version id.Version, pieces []storedPart, r 
 
 // storeBodyAndTail stores the body and its tail as separate parts, and feeds both to objectDigests.
 // On error it returns the parts stored so far, which the caller must discard.
-func (e *Engine) storeBodyAndTail(ctx context.Context, spec bodySpec, objectDigests *digests, readTail func() ([]byte, error)) ([]storedPart, error) {
+func (dw *dataWriter) storeBodyAndTail(ctx context.Context, spec bodySpec, objectDigests *digests, readTail func() ([]byte, error)) ([]storedPart, error) {
 	spec.number, spec.body = 1, io.TeeReader(spec.body, digestWriter{objectDigests})
-	first, err := e.storeBody(ctx, spec)
+	first, err := dw.storeBody(ctx, spec)
 	if err != nil {
 		return nil, err
 	}
@@ -98,7 +79,7 @@ func (e *Engine) storeBodyAndTail(ctx context.Context, spec bodySpec, objectDige
 	}
 	objectDigests.write(rest)
 	spec.number, spec.body, spec.size = 2, bytes.NewReader(rest), int64(len(rest))
-	second, err := e.storeBody(ctx, spec)
+	second, err := dw.storeBody(ctx, spec)
 	if err != nil {
 		return pieces, err
 	}

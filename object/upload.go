@@ -19,7 +19,7 @@ func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (Uploa
 	if err != nil {
 		return UploadInfo{}, err
 	}
-	if err := e.requireLevelForChecksum(ctx, r.ChecksumAlgorithm); err != nil {
+	if err := e.catalog.requireLevelForChecksum(ctx, r.ChecksumAlgorithm); err != nil {
 		return UploadInfo{}, err
 	}
 	now := e.cfg.Now()
@@ -71,8 +71,7 @@ func (e *Engine) lookupUpload(ctx context.Context, bucket, key, uploadID string,
 	if err != nil {
 		return t, nil, nil, errNoSuchUpload()
 	}
-	a, err := e.cfg.Metadata.Query(ctx, t.group, &metapb.Query{Bucket: t.bucket[:], Key: key, Op: &metapb.Query_GetUpload{
-		GetUpload: &metapb.GetUpload{UploadId: up[:], WithParts: withParts}}})
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetUpload{GetUpload: &metapb.GetUpload{UploadId: up[:], WithParts: withParts}}})
 	if err != nil {
 		return t, nil, nil, err
 	}
@@ -112,7 +111,7 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 	}
 	checksum, combine, err := choosePartChecksum(u, r.Checksum)
 	if err == nil {
-		err = e.requireLevelForChecksum(ctx, checksum.Algorithm)
+		err = e.catalog.requireLevelForChecksum(ctx, checksum.Algorithm)
 	}
 	if err != nil {
 		return PartInfo{}, nil, err
@@ -129,12 +128,12 @@ func (e *Engine) putPart(ctx context.Context, r PartRequest, onPreview PreviewFu
 	if err := onPreview.report(Preview{SSE: sseFromEnvelope(u.Envelope)}); err != nil {
 		return PartInfo{}, nil, err
 	}
-	s, err := e.storeBody(ctx, bodySpec{group: t.group, number: uint32(r.Number), body: r.Body, size: r.Size,
+	s, err := e.writer.storeBody(ctx, bodySpec{group: t.group, number: uint32(r.Number), body: r.Body, size: r.Size,
 		contentMD5: r.ContentMD5, checksum: checksum, objectKey: key, etagIsMD5: hasMD5ETag(u.Envelope), combine: combine})
 	if err != nil {
 		return PartInfo{}, nil, err
 	}
-	if err := e.checkCommitDeadline(ctx, s); err != nil {
+	if err := e.writer.keepOrDiscard(ctx, nil, s); err != nil {
 		return PartInfo{}, nil, err
 	}
 	if err := e.commitPart(ctx, t, u, s.part); err != nil {
@@ -158,7 +157,7 @@ func (e *Engine) commitPart(ctx context.Context, t target, u *metapb.Upload, p *
 		_, err = e.commitWithinQuota(ctx, t, cmd, size)
 	}
 	if definitelyFailed(err) {
-		e.discardShards(ctx, p)
+		e.writer.discardShards(ctx, p)
 	}
 	return err
 }
@@ -222,7 +221,7 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 		}
 		first, length = rg.First, rg.Last-rg.First+1
 	}
-	body := e.newSourcePipe(ctx, src, first, length)
+	body := e.reader.newSourcePipe(ctx, src, first, length)
 	defer body.Close()
 	preview := func(p Preview) error {
 		p.SourceVersionID = src.VersionID

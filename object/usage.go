@@ -15,6 +15,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
+// quotaManager measures the usage of buckets and enforces their quotas.
+type quotaManager struct {
+	cfg       *Config
+	catalog   *bucketCatalog
+	quotaLock chan struct{} // held by the request that is moving quota shares between groups
+	gates     quotaGates
+}
+
 // Usage holds the object counts and sizes of a bucket. The values are summed over all groups, and
 // each group's values are exact as of the time it was queried.
 type Usage struct {
@@ -37,15 +45,15 @@ const (
 	quotaTimeout = 30 * time.Second
 )
 
-// Usage returns the usage of a bucket, summed over all groups.
-func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
-	b, err := e.lookupBucket(ctx, bucket)
+// usage implements Engine.Usage.
+func (qm *quotaManager) usage(ctx context.Context, bucket string) (Usage, error) {
+	b, err := qm.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return Usage{}, err
 	}
-	groups := make([]Usage, e.cfg.Metadata.Groups())
-	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) (err error) {
-		groups[group-1], err = e.groupUsage(ctx, b.id, group, quotaTimeout)
+	groups := make([]Usage, qm.cfg.Metadata.Groups())
+	err = qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) (err error) {
+		groups[group-1], err = qm.groupUsage(ctx, b.id, group, quotaTimeout)
 		return err
 	})
 	if err != nil {
@@ -65,12 +73,12 @@ func (e *Engine) Usage(ctx context.Context, bucket string) (Usage, error) {
 // groupUsage returns the usage of a bucket in one group. The timeout applies separately to each
 // page of uploads. Uploads started by AdoptionInitiator are not counted. Such an upload either
 // supplies the data of a version that is already counted, or will be counted when it completes.
-func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
+func (qm *quotaManager) groupUsage(ctx context.Context, bucket id.Bucket, group uint32, timeout time.Duration) (Usage, error) {
 	var sum Usage
 	for after := []byte(nil); ; {
 		q := &metapb.GetUsage{Uploads: &metapb.UploadScan{After: after, ExceptInitiator: AdoptionInitiator}}
 		pageCtx, cancel := context.WithTimeout(ctx, timeout)
-		a, err := e.cfg.Metadata.Query(pageCtx, group, &metapb.Query{Bucket: bucket[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
+		a, err := qm.cfg.Metadata.Query(pageCtx, group, &metapb.Query{Bucket: bucket[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
 		cancel()
 		if err != nil {
 			return Usage{}, err
@@ -88,7 +96,7 @@ func (e *Engine) groupUsage(ctx context.Context, bucket id.Bucket, group uint32,
 }
 
 // RecordsWriters reports whether new versions record Attributes.Writer.
-func (e *Engine) RecordsWriters() bool { return e.protocolLevel() >= release.Writers }
+func (e *Engine) RecordsWriters() bool { return e.catalog.protocolLevel() >= release.Writers }
 
 // writerForCommand returns the writer ID to record in cmd, and raises the command's minimum
 // protocol level. It returns "" if some nodes still run a release that does not track usage per
@@ -104,15 +112,13 @@ func (e *Engine) writerForCommand(cmd *metapb.Command, writer string) string {
 // writersPageSize is the number of writers fetched from a group per query.
 const writersPageSize = 1000
 
-// UsageByWriter returns the total usage of a bucket and the usage of each writer, keyed by
-// Attributes.Writer. Data stored by replication, by an import or by an older release has no writer
-// and appears only in the total.
-func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (bucketUsage Usage, byWriter map[string]Usage, err error) {
-	total, err := e.Usage(ctx, bucket)
-	if err != nil || e.protocolLevel() < release.Writers {
+// usageByWriter implements Engine.UsageByWriter.
+func (qm *quotaManager) usageByWriter(ctx context.Context, bucket string) (bucketUsage Usage, byWriter map[string]Usage, err error) {
+	total, err := qm.usage(ctx, bucket)
+	if err != nil || qm.catalog.protocolLevel() < release.Writers {
 		return total, nil, err
 	}
-	b, err := e.lookupBucket(ctx, bucket)
+	b, err := qm.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return bucketUsage, nil, err
 	}
@@ -120,9 +126,9 @@ func (e *Engine) UsageByWriter(ctx context.Context, bucket string) (bucketUsage 
 	// same snapshot.
 	bucketUsage, byWriter = Usage{UploadBytes: total.UploadBytes, Quota: total.Quota}, map[string]Usage{}
 	var mu sync.Mutex
-	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+	err = qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		for q := (&metapb.GetUsage{Writers: writersPageSize}); ; {
-			a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
+			a, err := qm.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: q}})
 			if err != nil {
 				return err
 			}
@@ -158,10 +164,10 @@ func (b *bucketRecord) quota() int64 {
 }
 
 // queryQuotaShares returns the usage and quota share of a bucket in each group, in group order.
-func (e *Engine) queryQuotaShares(ctx context.Context, b bucketRecord) ([]*metapb.Usage, error) {
-	shares := make([]*metapb.Usage, e.cfg.Metadata.Groups())
-	err := e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
-		a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: &metapb.GetUsage{}}})
+func (qm *quotaManager) queryQuotaShares(ctx context.Context, b bucketRecord) ([]*metapb.Usage, error) {
+	shares := make([]*metapb.Usage, qm.cfg.Metadata.Groups())
+	err := qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		a, err := qm.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_GetUsage{GetUsage: &metapb.GetUsage{}}})
 		if err != nil {
 			return err
 		}
@@ -171,8 +177,8 @@ func (e *Engine) queryQuotaShares(ctx context.Context, b bucketRecord) ([]*metap
 	return shares, err
 }
 
-func (e *Engine) applyQuotaGrant(ctx context.Context, b bucketRecord, group uint32, g *metapb.GrantQuota) (*metapb.Result, error) {
-	return e.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: e.cfg.Now().UnixMilli(), Bucket: b.id[:], Op: &metapb.Command_GrantQuota{GrantQuota: g}})
+func (qm *quotaManager) applyQuotaGrant(ctx context.Context, b bucketRecord, group uint32, g *metapb.GrantQuota) (*metapb.Result, error) {
+	return qm.cfg.Metadata.Apply(ctx, group, &metapb.Command{NowMs: qm.cfg.Now().UnixMilli(), Bucket: b.id[:], Op: &metapb.Command_GrantQuota{GrantQuota: g}})
 }
 
 // A bucket's quota is divided among the groups. Each group enforces its share independently, so the
@@ -180,14 +186,12 @@ func (e *Engine) applyQuotaGrant(ctx context.Context, b bucketRecord, group uint
 // transferred from other groups. If a node crashes during a transfer, the amount in transit is lost
 // until the quota is set again. A failure can therefore only make the limit stricter.
 
-// SetQuota limits the total size of a bucket's versions and incomplete uploads. A quota of 0
-// removes the limit. A bucket that already exceeds the quota keeps its data, but rejects writes
-// until its size falls below the quota.
-func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error {
+// setQuota implements Engine.SetQuota.
+func (qm *quotaManager) setQuota(ctx context.Context, bucket string, bytes int64) error {
 	if bytes < 0 || bytes > MaxQuota {
 		return kind.New(kind.InvalidArgument, "quota must be between 0 (unlimited) and %d bytes", MaxQuota)
 	}
-	b, err := e.lookupBucket(ctx, bucket)
+	b, err := qm.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -195,37 +199,37 @@ func (e *Engine) SetQuota(ctx context.Context, bucket string, bytes int64) error
 	if bytes > 0 {
 		document = strconv.AppendInt(nil, bytes, 10)
 	}
-	info, err := e.UpdateBucket(ctx, bucket, BucketChange{Documents: map[string][]byte{quotaDocument: document}})
+	info, err := qm.catalog.updateBucket(ctx, bucket, BucketChange{Documents: map[string][]byte{quotaDocument: document}})
 	if err != nil {
 		return err
 	}
 	if bytes == 0 {
-		return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
-			_, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, Unlimited: true})
+		return qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+			_, err := qm.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, Unlimited: true})
 			return err
 		})
 	}
-	granted, err := e.initQuotaShares(ctx, b, info.Revision)
+	granted, err := qm.initQuotaShares(ctx, b, info.Revision)
 	if err != nil || granted >= uint64(bytes) {
 		return err
 	}
-	free, groups := uint64(bytes)-granted, uint64(e.cfg.Metadata.Groups())
-	return e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+	free, groups := uint64(bytes)-granted, uint64(qm.cfg.Metadata.Groups())
+	return qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
 		share := free / groups
 		if group == 1 {
 			share += free % groups
 		}
-		_, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, AddBytes: share})
+		_, err := qm.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: info.Revision, AddBytes: share})
 		return err
 	})
 }
 
 // initQuotaShares sets each group's quota share to the group's current usage, and returns the sum
 // of the shares.
-func (e *Engine) initQuotaShares(ctx context.Context, b bucketRecord, revision uint64) (granted uint64, err error) {
+func (qm *quotaManager) initQuotaShares(ctx context.Context, b bucketRecord, revision uint64) (granted uint64, err error) {
 	var mu sync.Mutex
-	err = e.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
-		res, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, Start: true})
+	err = qm.cfg.forEachGroup(ctx, func(ctx context.Context, group uint32) error {
+		res, err := qm.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, Start: true})
 		if err != nil {
 			return err
 		}
@@ -239,25 +243,22 @@ func (e *Engine) initQuotaShares(ctx context.Context, b bucketRecord, revision u
 
 // transferQuota moves unused quota to the group of t, so that the group can store the given number
 // of bytes. It returns kind.QuotaExceeded if the combined unused quota of all groups is not enough.
-func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) error {
-	b, err := e.lookupBucket(ctx, t.bucketName)
+func (qm *quotaManager) transferQuota(ctx context.Context, t target, bytes uint64) error {
+	b, err := qm.catalog.lookupTargetBucket(ctx, t)
 	if err != nil {
 		return err
-	}
-	if b.id != t.bucket {
-		return kind.New(kind.NoSuchBucket, "The specified bucket does not exist")
 	}
 	// A single lock for all buckets is enough. Transfers are rare, and a waiting request often
 	// finds that the previous transfer freed enough quota.
 	ctx, cancel := context.WithTimeout(ctx, quotaTimeout)
 	defer cancel()
 	select {
-	case e.quotaLock <- struct{}{}:
-		defer func() { <-e.quotaLock }()
+	case qm.quotaLock <- struct{}{}:
+		defer func() { <-qm.quotaLock }()
 	case <-ctx.Done():
 		return kind.New(kind.Unavailable, "timed out waiting for a quota reservation; some metadata may be unavailable")
 	}
-	shares, err := e.queryQuotaShares(ctx, b)
+	shares, err := qm.queryQuotaShares(ctx, b)
 	if err != nil {
 		return err
 	}
@@ -272,9 +273,9 @@ func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) erro
 	case spare < bytes:
 		return errQuotaExceeded()
 	}
-	taken, err := e.reclaimQuota(ctx, b, t.group, shares, revision, bytes-available)
+	taken, err := qm.reclaimQuota(ctx, b, t.group, shares, revision, bytes-available)
 	if taken > 0 {
-		if _, giveErr := e.applyQuotaGrant(context.WithoutCancel(ctx), b, t.group, &metapb.GrantQuota{QuotaRevision: revision, AddBytes: taken}); giveErr != nil {
+		if _, giveErr := qm.applyQuotaGrant(context.WithoutCancel(ctx), b, t.group, &metapb.GrantQuota{QuotaRevision: revision, AddBytes: taken}); giveErr != nil {
 			return giveErr
 		}
 	}
@@ -284,7 +285,8 @@ func (e *Engine) transferQuota(ctx context.Context, t target, bytes uint64) erro
 // reclaimQuota takes at least neededBytes of unused quota from groups other than exceptGroup. It
 // starts with the group that has the most to spare. From each group that it uses, it takes at least
 // half of the unused quota, so that the next request does not need another transfer.
-func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, exceptGroup uint32, shares []*metapb.Usage, revision, neededBytes uint64) (taken uint64, err error) {
+func (qm *quotaManager) reclaimQuota(ctx context.Context, b bucketRecord, exceptGroup uint32,
+	shares []*metapb.Usage, revision, neededBytes uint64) (taken uint64, err error) {
 	order := make([]int, len(shares))
 	for i := range order {
 		order[i] = i
@@ -299,7 +301,7 @@ func (e *Engine) reclaimQuota(ctx context.Context, b bucketRecord, exceptGroup u
 		if taken >= neededBytes {
 			break
 		}
-		res, err := e.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, TakeBytes: min(max(neededBytes-taken, spare/2), spare)})
+		res, err := qm.applyQuotaGrant(ctx, b, group, &metapb.GrantQuota{QuotaRevision: revision, TakeBytes: min(max(neededBytes-taken, spare/2), spare)})
 		if err != nil {
 			return taken, err
 		}

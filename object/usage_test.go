@@ -102,13 +102,13 @@ func TestQuotaTransferWaitTimesOut(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newStore(t)
 		must(t, s.SetQuota(t.Context(), "b", int64(s.cfg.Metadata.Groups())*10))
-		s.quotaLock <- struct{}{} // simulate a transfer that is stuck on an unresponsive group
+		s.quotas.quotaLock <- struct{}{} // simulate a transfer that is stuck on an unresponsive group
 		began := time.Now()
 		_, err := s.Put(t.Context(), PutRequest{Bucket: "b", Key: "k", Body: bytes.NewReader(s.randomBytes(11)), Size: 11})
 		if took := time.Since(began); !kind.Is(err, kind.Unavailable) || took > time.Minute {
 			t.Errorf("%v after %s", err, took)
 		}
-		<-s.quotaLock
+		<-s.quotas.quotaLock
 		s.put("k", s.randomBytes(11), nil)
 	})
 }

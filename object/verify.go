@@ -53,7 +53,7 @@ func (e *Engine) VerifyObjects(ctx context.Context, group uint32, sink io.Writer
 }
 
 func (e *Engine) verifyBucket(ctx context.Context, group uint32, bucket string, sink io.Writer, stats *VerifyStats) error {
-	b, err := e.lookupBucket(ctx, bucket)
+	b, err := e.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entr
 		return nil
 	case isSSEC(m.Envelope):
 		stats.KeyUnavailable++
-		if slices.ContainsFunc(m.Parts, e.suspects.containsPart) {
+		if slices.ContainsFunc(m.Parts, e.reader.suspects.containsPart) {
 			e.cfg.Logger.Warn("SSE-C object has inconsistent shards; read the object with its key to repair them",
 				"bucket", t.bucketName, "key", t.key, "version", newVersionEntry(entry).VersionID)
 		}
@@ -117,7 +117,7 @@ func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entr
 		}
 		defer f.key.Zero()
 	}
-	if err := e.verifyAndRepair(ctx, f, sink); err != nil {
+	if err := e.reader.verifyAndRepair(ctx, f, sink); err != nil {
 		return err
 	}
 	stats.Read++
@@ -126,19 +126,19 @@ func (e *Engine) verifyVersion(ctx context.Context, t target, entry *metapb.Entr
 
 // verifyAndRepair reads an object in full. Whenever it finds corrupt shards, it waits for them to
 // be rebuilt and reads the object again.
-func (e *Engine) verifyAndRepair(ctx context.Context, version resolvedVersion, sink io.Writer) (err error) {
+func (dr *dataReader) verifyAndRepair(ctx context.Context, version resolvedVersion, sink io.Writer) (err error) {
 	for range maxVerifyAttempts {
 		var corrupt corruptDataIDs
 		version.corrupt = &corrupt
 		if version.key != nil {
-			_, err = e.streamObject(ctx, version, 0, version.Size, sink) // verified by the authentication tag of each chunk
+			_, err = dr.streamObject(ctx, version, 0, version.Size, sink) // verified by the authentication tag of each chunk
 		} else {
-			err = e.verifyUnencrypted(ctx, version, sink)
+			err = dr.verifyUnencrypted(ctx, version, sink)
 		}
 		if err != nil || len(corrupt) == 0 {
 			return err
 		}
-		if err := e.waitForRepairs(ctx, corrupt); err != nil {
+		if err := dr.waitForRepairs(ctx, corrupt); err != nil {
 			return err
 		}
 	}
@@ -146,11 +146,11 @@ func (e *Engine) verifyAndRepair(ctx context.Context, version resolvedVersion, s
 }
 
 // waitForRepairs waits until the corrupt shards of the given data have been rebuilt.
-func (e *Engine) waitForRepairs(ctx context.Context, dataIDs corruptDataIDs) error {
+func (dr *dataReader) waitForRepairs(ctx context.Context, dataIDs corruptDataIDs) error {
 	limited, cancel := context.WithTimeout(ctx, repairWaitTimeout)
 	defer cancel()
 	for _, data := range dataIDs {
-		if err := e.cfg.Shards.WaitForReadRepair(limited, data); err != nil && ctx.Err() == nil {
+		if err := dr.cfg.Shards.WaitForReadRepair(limited, data); err != nil && ctx.Err() == nil {
 			return kind.Wrap(kind.Unavailable, err, "corrupt shards are still being rebuilt")
 		} else if err != nil {
 			return err
@@ -169,9 +169,9 @@ const maxVerifyAttempts = 10
 
 // verifyUnencrypted verifies an unencrypted object against its MD5. A multipart object is verified
 // part by part.
-func (e *Engine) verifyUnencrypted(ctx context.Context, version resolvedVersion, sink io.Writer) error {
+func (dr *dataReader) verifyUnencrypted(ctx context.Context, version resolvedVersion, sink io.Writer) error {
 	m := version.manifest
-	defer e.readers.register(m.Parts)()
+	defer dr.readers.register(m.Parts)()
 	if !m.Multipart {
 		// Accept a match with either the object's ETag or the part's ETag, because one of them may
 		// not be an MD5. Parts written by PutWithTail have random ETags, and an adopted object
@@ -180,10 +180,10 @@ func (e *Engine) verifyUnencrypted(ctx context.Context, version resolvedVersion,
 		if len(m.Parts) == 1 {
 			etags = append(etags, m.Parts[0].Etag)
 		}
-		return e.verifySpan(ctx, md5Span{m.Parts, etags}, sink, version.corrupt)
+		return dr.verifySpan(ctx, md5Span{m.Parts, etags}, sink, version.corrupt)
 	}
 	for i, p := range m.Parts {
-		if err := e.verifySpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, version.corrupt); err != nil {
+		if err := dr.verifySpan(ctx, md5Span{m.Parts[i : i+1], []string{p.Etag}}, sink, version.corrupt); err != nil {
 			return err
 		}
 	}
@@ -200,10 +200,10 @@ func (s md5Span) matches(sum hash.Hash) bool {
 	return slices.Contains(s.etags, hex.EncodeToString(sum.Sum(nil)))
 }
 
-func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, corruptIDs *corruptDataIDs) error {
+func (dr *dataReader) verifySpan(ctx context.Context, span md5Span, sink io.Writer, corruptIDs *corruptDataIDs) error {
 	sum := md5.New()
 	for _, p := range span.parts {
-		if err := e.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), corruptIDs); err != nil {
+		if err := dr.streamPart(ctx, nil, p, 0, int64(p.Size), io.MultiWriter(sum, sink), corruptIDs); err != nil {
 			return err
 		}
 	}
@@ -212,8 +212,8 @@ func (e *Engine) verifySpan(ctx context.Context, span md5Span, sink io.Writer, c
 	}
 	md5Matched := span.matches(sum)
 	// Suspect data may have corrupt parity even if the MD5 matches.
-	if md5Matched && !slices.ContainsFunc(span.parts, e.suspects.containsPart) {
+	if md5Matched && !slices.ContainsFunc(span.parts, dr.suspects.containsPart) {
 		return nil
 	}
-	return e.findCorruptShards(ctx, span, md5Matched, sink, corruptIDs)
+	return dr.findCorruptShards(ctx, span, md5Matched, sink, corruptIDs)
 }

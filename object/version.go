@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"encoding/hex"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -105,7 +106,7 @@ func (e *Engine) Update(ctx context.Context, r UpdateRequest) (Info, error) {
 // RecordReplicationStatus stores the replication status of several versions in a bucket. Only the
 // key, version ID and replication fields of each update are used.
 func (e *Engine) RecordReplicationStatus(ctx context.Context, bucket string, updates []UpdateRequest) error {
-	b, err := e.lookupBucket(ctx, bucket)
+	b, err := e.catalog.lookupBucket(ctx, bucket)
 	if err != nil {
 		return err
 	}
@@ -152,7 +153,7 @@ func (e *Engine) Stat(ctx context.Context, bucket, key, version string) (Info, e
 // ListVersions returns a page of versions, delete markers and common prefixes, sorted by key and
 // then from newest to oldest.
 func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (VersionsPage, error) {
-	b, err := e.lookupBucket(ctx, r.Bucket)
+	b, err := e.catalog.lookupBucket(ctx, r.Bucket)
 	if err != nil {
 		return VersionsPage{}, err
 	}
@@ -275,4 +276,23 @@ func parseVersionID(s string) (version []byte, isNull bool, err error) {
 		return nil, false, kind.WithDetails(kind.New(kind.InvalidArgument, "Invalid version id specified"), "ArgumentName", "versionId", "ArgumentValue", s)
 	}
 	return v[:], false, nil
+}
+
+// lookupVersionSequence returns the sequence number of a version so that a listing can resume from
+// it. The group may know the position even if the version has been deleted. If it does not, the
+// listing restarts at the key's newest version, so the client may see duplicates but never misses a
+// version.
+func (e *Engine) lookupVersionSequence(ctx context.Context, t target, version string) (sequence uint64, err error) {
+	q := &metapb.GetVersion{WithoutParts: true}
+	if q.VersionId, q.NullVersion, err = parseVersionID(version); err != nil {
+		return 0, err
+	}
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: q}})
+	if err != nil && !kind.Is(err, kind.NoSuchVersion) {
+		return 0, err
+	}
+	if sequence = a.GetManifest().GetSequence(); sequence == 0 {
+		sequence = math.MaxUint64
+	}
+	return sequence, nil
 }
