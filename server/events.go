@@ -17,7 +17,9 @@ import (
 
 // newEventDelivery creates the event targets and a background job that delivers events to them. The
 // job handles only the groups for which this node is the leader.
-func (s *server) newEventDelivery(engine *object.Engine, accessStore *access.Store, names kms.Names) (eventTargets *targets.Targets, run func(context.Context), err error) {
+func (s *server) newEventDelivery(
+	engine *object.Engine, accessStore *access.Store, names kms.Names,
+) (eventTargets *targets.Targets, run func(context.Context), err error) {
 	c := s.core
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
 		return s.api.Load().CheckReplication(ctx, accessStore, b, i, destination) // s.api is set before run is called

@@ -41,14 +41,7 @@ func (s *server) watchLostShards(ctx context.Context) {
 	st := s.currentCore().storage
 	s.operator.SetLostShardsCheck(func() bool { return s.hasLostShards(st) })
 	var search lossSearch
-	tick := time.NewTicker(lostShardsPollInterval)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for wait.Sleep(ctx, lostShardsPollInterval) == nil {
 		lost := st.drivesWithLostShards()
 		if len(lost) == 0 {
 			continue

@@ -144,7 +144,7 @@ func (r *Runner) Run(ctx context.Context, jobs ...Job) {
 
 // followLeadership starts and cancels the tasks of a job until ctx is done.
 func (r *Runner) followLeadership(ctx context.Context, j *job) {
-	var first, last uint32 = meta.SystemGroup, meta.SystemGroup
+	first, last := meta.SystemGroup, meta.SystemGroup
 	if j.Scope == ObjectGroups {
 		first, last = first+1, r.groups.Groups()
 	}

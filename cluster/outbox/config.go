@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -61,20 +62,13 @@ func (c *Config) validate() error {
 	if err := kind.Require("outbox", c, "Metadata", "Groups", "Receiver"); err != nil {
 		return err
 	}
-	for _, d := range []struct {
-		field *time.Duration
-		value time.Duration
-	}{{&c.AckInterval, time.Second}, {&c.MinBackoff, 500 * time.Millisecond}, {&c.MaxBackoff, 15 * time.Second}} {
-		if *d.field <= 0 {
-			*d.field = d.value
-		}
-	}
+	c.AckInterval = cmp.Or(c.AckInterval, time.Second)
+	c.MinBackoff = cmp.Or(c.MinBackoff, 500*time.Millisecond)
+	c.MaxBackoff = cmp.Or(c.MaxBackoff, 15*time.Second)
 	if c.Now == nil {
 		c.Now = time.Now
 	}
-	if c.Logger == nil {
-		c.Logger = slog.New(slog.DiscardHandler)
-	}
+	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	return nil
 }
 

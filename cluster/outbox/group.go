@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"sync"
-	"time"
 
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
@@ -53,22 +52,9 @@ func (g *group) run(ctx context.Context) {
 			return
 		}
 	}
-	for g.isLeader() && g.waitForNextAck() {
+	for g.isLeader() && wait.SleepOrWake(g.ctx, wait.NextTick(g.runner.cfg.AckInterval), g.ackNow) {
 		g.acknowledge(g.ctx)
 	}
-}
-
-// waitForNextAck blocks until the next acknowledgment is due. It returns false if the group's
-// context is done.
-func (g *group) waitForNextAck() bool {
-	t := time.NewTimer(wait.NextTick(g.runner.cfg.AckInterval))
-	defer t.Stop()
-	select {
-	case <-g.ackNow:
-	case <-t.C:
-	case <-g.ctx.Done():
-	}
-	return g.ctx.Err() == nil
 }
 
 func (g *group) isLeader() bool { return g.runner.cfg.Groups.Term(g.number) == g.term }

@@ -214,3 +214,27 @@ func TestMissingVersionIsRestoredInOrder(t *testing.T) {
 	waitForStatus(t, i, "one more", hasCompletedPasses(s.BucketStates[0].Last.Number+2))
 	assertStoresEqual(t, from, to, func(line string) bool { return !strings.HasPrefix(line, "kept") })
 }
+
+// An import that keeps retrying must report its error to the job runner until a round succeeds.
+func TestFailedRoundIsReportedToRunner(t *testing.T) {
+	slowtest.Integration(t)
+	t.Parallel()
+	from, to, i := startSmallImport(t, func(from, _ *store) {
+		from.intercept(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/bbb/k") {
+				http.Error(w, "denied", http.StatusForbidden)
+				return
+			}
+			from.API.ServeHTTP(w, r)
+		})
+	})
+	waitForStatus(t, i, "the job's error", func(*importer.Status) bool {
+		s := to.runner.Statuses()
+		return len(s) == 1 && strings.HasPrefix(s[0].LastError, "source old: cannot copy 1 of the keys") && s[0].LastSuccess.IsZero()
+	})
+	from.intercept(nil)
+	waitForStatus(t, i, "the job's recovery", func(*importer.Status) bool {
+		s := to.runner.Statuses()[0]
+		return s.LastError == "" && !s.LastSuccess.IsZero()
+	})
+}

@@ -123,7 +123,7 @@ func (i *Importer) superviseImports(ctx context.Context, runners map[string]*job
 	jobs.Supervise(ctx, slices.Collect(maps.Keys(active)), func(source string) jobs.Task {
 		i.cfg.Logger.Info("running import on this node", "source", source)
 		r := &jobRunner{i: i, wake: make(chan struct{}, 1), job: active[source]}
-		r.limit.Rate = func() int64 { return r.currentJob().Rate }
+		r.limit.Rate = func() int64 { return cmp.Or(r.currentJob().Rate, unlimitedRate) }
 		runners[source] = r
 		return jobs.Task{Step: r.step, Wake: r.wake}
 	})

@@ -42,11 +42,12 @@ type store struct {
 	// offersCiphertext is set if the store provides SSE-C objects without their keys. By default it
 	// does not, like MinIO.
 	offersCiphertext *atomic.Bool
+	runner           *jobs.Runner // runs the importer that was started last
 }
 
 func newStore(t *testing.T) *store {
 	offers := new(atomic.Bool)
-	return &store{storetest.New(t, func(c *s3.Config) { c.Engine = ciphertextSwitch{c.Engine, offers} }), offers}
+	return &store{Store: storetest.New(t, func(c *s3.Config) { c.Engine = ciphertextSwitch{c.Engine, offers} }), offersCiphertext: offers}
 }
 
 type ciphertextSwitch struct {
@@ -84,7 +85,9 @@ func (s *store) startImporter(t *testing.T, leads *fakeLeader, edit ...func(*imp
 	s.Engine.SetOrigins(i)
 	ctx, cancel := context.WithCancel(context.Background())
 	var work sync.WaitGroup
-	work.Go(func() { jobs.New(jobstest.Leader(leads.IsLeader), cfg.Logger).Run(ctx, i.Job()) })
+	runner := jobs.New(jobstest.Leader(leads.IsLeader), cfg.Logger)
+	s.runner = runner
+	work.Go(func() { runner.Run(ctx, i.Job()) })
 	work.Go(func() { i.RunFetchWorkers(ctx) })
 	t.Cleanup(func() { cancel(); work.Wait() })
 	return i

@@ -314,12 +314,11 @@ func (r *jobRunner) saveProgress(ctx context.Context, state *BucketState) {
 	}
 }
 
+// unlimitedRate is the number of bytes per second that stands for no limit.
+const unlimitedRate = 1 << 50
+
 // throttle blocks until a transfer may start under the job's rate limit. A transfer waits only for
 // the bytes of earlier transfers, because its connection to the source is already open.
 func (r *jobRunner) throttle(ctx context.Context, bytes int64) error {
-	rate := r.currentJob().Rate
-	if rate == 0 {
-		return ctx.Err()
-	}
-	return jobs.Pace(ctx, r.limit.Reserve(int(bytes))-time.Duration(float64(bytes)/float64(rate)*float64(time.Second)))
+	return jobs.Pace(ctx, r.limit.Reserve(int(bytes))-time.Duration(float64(bytes)/float64(r.limit.Rate())*float64(time.Second)))
 }

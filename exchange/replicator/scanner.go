@@ -32,6 +32,8 @@ const (
 	// ruleGracePeriod is how long a new scan waits for the bucket's replication rules to appear.
 	// The wait is needed because the scan is stored before the rules.
 	ruleGracePeriod = time.Minute
+	// stallAfter is how long the scans may wait for a delivery. One large object can take hours.
+	stallAfter = 6 * time.Hour
 )
 
 // Scan tracks the replication of a bucket's existing versions.
@@ -97,6 +99,8 @@ type Scanner struct {
 	cfg  ScannerConfig
 	mu   sync.Mutex
 	lags map[string]time.Time // result of LagStartTimes for the scans running on this node
+
+	delivered uint64 // sum of the outbox positions in the last call to reportProgress
 }
 
 // NewScanner returns a Scanner. Pass its Job to a jobs.Runner to start it.
@@ -176,7 +180,7 @@ func (s *Scanner) save(ctx context.Context, scan *Scan) error {
 func (s *Scanner) Job() jobs.Job {
 	task := jobs.Task{Step: s.runRound, Stop: func() { s.recordLags(nil) }}
 	return jobs.Job{
-		Name: "replication-scan", Unit: "version", Scope: jobs.SystemGroup, Interval: s.cfg.PollInterval,
+		Name: "replication-scan", Unit: "version", Scope: jobs.SystemGroup, Interval: s.cfg.PollInterval, StallAfter: stallAfter,
 		Start: func(uint32) jobs.Task { return task },
 	}
 }
@@ -187,8 +191,8 @@ func (s *Scanner) runRound(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer reportProgress(ctx, scans)
 	if len(scans) == 0 {
+		s.reportProgress(ctx, nil, nil)
 		return nil
 	}
 	events, err := s.cfg.Store.EventsStatus(ctx)
@@ -203,19 +207,33 @@ func (s *Scanner) runRound(ctx context.Context) error {
 		}
 	}
 	s.recordLags(scans)
+	s.reportProgress(ctx, scans, events.Outboxes)
 	jobs.RunAgainIn(ctx, s.cfg.PollInterval) // a backoff would slow down the scans of the other buckets
 	return errors.Join(errs...)
 }
 
-// reportProgress reports the progress of the unfinished scans to the job runner.
-func reportProgress(ctx context.Context, scans []Scan) {
+// reportProgress reports the progress of the unfinished scans to the job runner. A scan waits for
+// its outboxes, so their deliveries also count as progress.
+func (s *Scanner) reportProgress(ctx context.Context, scans []Scan, outboxes []*metapb.Outbox) {
 	var done, total int64
+	var delivered uint64
 	for i := range scans {
-		if s := &scans[i]; s.Ended.IsZero() && s.Total > 0 {
-			done, total = done+s.Enqueued, total+max(s.Total, s.Enqueued+1) // the bucket may have grown
+		scan := &scans[i]
+		if !scan.Ended.IsZero() || scan.Total == 0 {
+			continue
+		}
+		done, total = done+scan.Enqueued, total+max(scan.Total, scan.Enqueued+1) // the bucket may have grown
+		for _, box := range outboxes {
+			if box.BucketName == scan.Bucket && slices.Contains(scan.Targets, box.Target) {
+				delivered += box.First
+			}
 		}
 	}
 	jobs.SetProgress(ctx, done, total)
+	if delivered != s.delivered {
+		s.delivered = delivered
+		jobs.Advance(ctx, 0)
+	}
 }
 
 // processScan updates the state of a scan and advances it if the outboxes have capacity.

@@ -3,15 +3,21 @@ package replicator
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/outbox"
+	"holdfast/internal/testsupport/jobstest"
 	"holdfast/internal/testsupport/metatest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/object"
+	"holdfast/proto/metapb"
 )
 
 // fakeStore is a bucket that replicates to the target "dr". Enqueued versions are delivered
@@ -22,6 +28,7 @@ type fakeStore struct {
 	posted   []object.VersionEntry
 	onPost   func()
 	idle     bool // the bucket has no rules
+	outboxes func() []*metapb.Outbox
 }
 
 // addVersions adds versions of a key. Their IDs end in an index, where 0 is the newest.
@@ -61,6 +68,9 @@ func (s *fakeStore) QueueForReplication(_ context.Context, _, _ string, versions
 }
 
 func (s *fakeStore) EventsStatus(context.Context) (object.EventsStatus, error) {
+	if s.outboxes != nil {
+		return object.EventsStatus{Outboxes: s.outboxes()}, nil
+	}
 	return object.EventsStatus{}, nil
 }
 
@@ -168,4 +178,33 @@ func TestScanRecordOutlivesRemovedRules(t *testing.T) {
 	if len(s.posted) != 1 {
 		t.Errorf("%d versions were enqueued", len(s.posted))
 	}
+}
+
+// A scan waits while its outbox is full. It is stalled only if the target accepts nothing.
+func TestScanStallsOnlyWithoutDeliveries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &fakeStore{}
+		for n := range 2 * maxQueuedEvents {
+			s.addVersions(fmt.Sprintf("%05d", n), 1)
+		}
+		var delivered atomic.Uint64
+		s.outboxes = func() []*metapb.Outbox { // new writes keep the outbox full
+			return []*metapb.Outbox{{BucketName: "bucket", Target: "dr", First: delivered.Load(), Next: delivered.Load() + uint64(len(s.posted))}}
+		}
+		scanner := s.startScan(t)
+		scanner.cfg.PollInterval = time.Minute
+		runner := jobs.New(jobstest.Leader(func(uint32) bool { return true }), slog.New(slog.DiscardHandler))
+		go runner.Run(t.Context(), scanner.Job())
+		for range 24 {
+			delivered.Add(1)
+			time.Sleep(30 * time.Minute)
+		}
+		if got := runner.Statuses()[0]; got.State != jobs.Running || got.Done < maxQueuedEvents || got.Total != 2*maxQueuedEvents {
+			t.Errorf("with a slow target: %+v", got)
+		}
+		time.Sleep(7 * time.Hour)
+		if got := runner.Statuses()[0]; got.State != jobs.Stalled || got.SecondsLeft != 0 {
+			t.Errorf("with an offline target: %+v", got)
+		}
+	})
 }
