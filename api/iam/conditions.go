@@ -3,6 +3,7 @@ package iam
 import (
 	"cmp"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -49,17 +50,14 @@ func (c *call) addRequestTagKeys(keys map[string][]string) {
 // unsupportedParams lists parameters that are not implemented and cannot safely be ignored. Each of
 // them restricts permissions, requires a second authentication factor or refers to another AWS
 // service.
-var unsupportedParams = [...]string{"ContextProvider", "IdentityCenterInstanceArn", "PermissionsBoundary", "ProvidedContexts", "SerialNumber", "SourceIdentity", "TokenCode", "TransitiveTagKeys"}
+var unsupportedParams = []string{"ContextProvider", "IdentityCenterInstanceArn", "PermissionsBoundary", "ProvidedContexts",
+	"SerialNumber", "SourceIdentity", "TokenCode", "TransitiveTagKeys"}
 
-// rejectUnsupportedParams returns an error if the request has a parameter that would be unsafe to
-// ignore.
-func (c *call) rejectUnsupportedParams() error {
+// rejectParams returns an error if the request has one of the unsupported parameters.
+func (c *call) rejectParams(unsupported []string) error {
 	for name := range c.form.Values {
-		first, _, _ := strings.Cut(name, ".")
-		for _, u := range unsupportedParams {
-			if first == u {
-				return newAPIError(codeNotImplemented, "%s is not implemented.", u)
-			}
+		if first, _, _ := strings.Cut(name, "."); slices.Contains(unsupported, first) {
+			return newAPIError(codeNotImplemented, "%s is not implemented.", first)
 		}
 	}
 	return nil

@@ -80,32 +80,25 @@ func (c *call) writeEntityFields(e *access.Entity, withTags bool) {
 			x.Number("MaxSigninSessionDuration", int64(e.MaxSignin))
 		}
 	}
-	if withTags && len(e.Tags) > 0 {
+	if withTags {
 		c.writeTags(e.Tags)
 	}
 }
 
+// writeTags writes the Tags element, unless there are no tags.
 func (c *call) writeTags(tags []access.Tag) {
-	c.out.writeElement("Tags", func() {
-		for _, t := range tags {
-			c.writeTag(t)
-		}
-	})
+	if len(tags) > 0 {
+		writeList(c.out, "Tags", tags, c.writeTag)
+	}
 }
 
 func (c *call) writeTag(t access.Tag) {
-	c.out.Open("member")
 	c.out.Elem("Key", t.Key)
 	c.out.Elem("Value", t.Value)
-	c.out.Close("member")
 }
 
 // writeEntityMember writes e as a list member.
-func (c *call) writeEntityMember(e *access.Entity) {
-	c.out.Open("member")
-	c.writeEntityFields(e, false)
-	c.out.Close("member")
-}
+func (c *call) writeEntityMember(e *access.Entity) { c.writeEntityFields(e, false) }
 
 func entityName(e *access.Entity) string { return e.Name }
 
@@ -141,11 +134,7 @@ func (c *call) updateTags(k access.Kind) error {
 
 func tagName(t access.Tag) string { return t.Key }
 
-func (c *call) listTags(k access.Kind) error {
-	e, err := c.requestedEntity(k)
-	if err != nil {
-		return err
-	}
+func (c *call) listTags(e *access.Entity) error {
 	return writePage(c, "Tags", e.Tags, tagName, c.writeTag)
 }
 
@@ -176,25 +165,17 @@ func (c *call) getUser() error {
 // renameHandler returns the handler for UpdateUser or UpdateGroup. Policies refer to users and
 // groups by name, so the caller needs permission on both the old and the new ARN.
 func renameHandler(k access.Kind) func(*call) error {
-	return func(c *call) error {
-		e, err := c.requestedEntity(k)
-		if err != nil {
-			return err
-		}
+	return withEntity(k, func(c *call, e *access.Entity) error {
 		name, path := c.param("New"+kindTitle(k)+"Name"), c.param("NewPath")
 		newARN := access.ARN(c.account, k.String(), cmp.Or(path, e.Path), cmp.Or(name, e.Name))
 		if err := c.authorizeResource(resource{arn: newARN, tags: e.Tags}); err != nil {
 			return err
 		}
 		return c.s.cfg.Store.Rename(c.ctx, c.account, k, e.Name, name, path)
-	}
+	})
 }
 
-func (c *call) listGroupsForUser() error {
-	u, err := c.requestedEntity(access.User)
-	if err != nil {
-		return err
-	}
+func (c *call) listGroupsForUser(u *access.Entity) error {
 	groups, err := c.s.cfg.Store.UserGroups(c.ctx, u)
 	if err != nil {
 		return err
@@ -202,11 +183,7 @@ func (c *call) listGroupsForUser() error {
 	return writePage(c, "Groups", groups, entityName, c.writeEntityMember)
 }
 
-func (c *call) getGroup() error {
-	g, err := c.requestedEntity(access.Group)
-	if err != nil {
-		return err
-	}
+func (c *call) getGroup(g *access.Entity) error {
 	users, err := c.s.cfg.Store.Members(c.ctx, g)
 	if err != nil {
 		return err

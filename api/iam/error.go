@@ -56,7 +56,5 @@ func (s *Server) writeError(w http.ResponseWriter, c *call, err error) {
 			slog.String("action", c.action), slog.String("request", c.out.requestID), slog.Any("error", err))
 	}
 	auditing.EntryFromContext(c.ctx).Error = code
-	status := statusByCode[code]
-	status = cmp.Or(status, http.StatusBadRequest)
-	c.out.sendError(w, c.service, status, code, message)
+	c.out.sendError(w, c.service, cmp.Or(statusByCode[code], http.StatusBadRequest), code, message)
 }

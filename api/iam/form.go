@@ -112,11 +112,7 @@ func writePage[T any](c *call, element string, items []T, nameOf func(T) string,
 	if err != nil {
 		return err
 	}
-	c.out.writeElement(element, func() {
-		for _, i := range part {
-			writeItem(items[i])
-		}
-	})
+	writeList(c.out, element, part, func(i int) { writeItem(items[i]) })
 	c.writePageMarker(next)
 	return nil
 }

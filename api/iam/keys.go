@@ -30,11 +30,7 @@ func (c *call) keyOwner() (string, error) {
 // is a Holdfast extension. A key created without this parameter is valid until it is deleted.
 const parameterExpiration = "Expiration"
 
-func (c *call) createAccessKey() error {
-	user, err := c.keyOwner()
-	if err != nil {
-		return err
-	}
+func (c *call) createAccessKey(user string) (err error) {
 	var expires time.Time
 	if c.form.Has(parameterExpiration) { // reject an empty value, which may come from an unset shell variable
 		if expires, err = time.Parse(time.RFC3339, c.param(parameterExpiration)); err != nil || expires.IsZero() {
@@ -69,35 +65,23 @@ func (c *call) keyStatus(k *access.Key) string {
 	return "Inactive"
 }
 
-func (c *call) listAccessKeys() error {
-	user, err := c.keyOwner()
-	if err != nil {
-		return err
-	}
+func (c *call) listAccessKeys(user string) error {
 	keys, err := c.s.cfg.Store.Keys(c.ctx, c.account, user)
 	if err != nil {
 		return err
 	}
-	if user != "" {
-		c.out.Elem("UserName", user)
-	}
+	c.out.ElemIfNotEmpty("UserName", user)
 	return writePage(c, "AccessKeyMetadata", keys, func(k *access.Key) string { return k.AccessKey }, func(k *access.Key) {
-		c.out.Open("member")
 		c.out.ElemIfNotEmpty("UserName", user)
 		c.out.Elem("AccessKeyId", k.AccessKey)
 		c.out.Elem("Status", c.keyStatus(k))
 		c.out.writeDate("CreateDate", k.Created)
 		c.out.writeDate(parameterExpiration, k.Expires)
 		c.out.Elem("HasPolicy", strconv.FormatBool(k.Policy != "")) // HasPolicy is a Holdfast extension
-		c.out.Close("member")
 	})
 }
 
-func (c *call) updateAccessKey() error {
-	user, err := c.keyOwner()
-	if err != nil {
-		return err
-	}
+func (c *call) updateAccessKey(user string) error {
 	status, err := c.requiredParam("Status")
 	if err != nil {
 		return err
@@ -136,11 +120,7 @@ func (c *call) updateAllAccessKeys(user string, active bool) error {
 	return c.s.cfg.Store.SetUserActive(c.ctx, c.account, user, active)
 }
 
-func (c *call) deleteAccessKey() error {
-	user, err := c.keyOwner()
-	if err != nil {
-		return err
-	}
+func (c *call) deleteAccessKey(user string) error {
 	key, err := c.requiredParam("AccessKeyId")
 	if err != nil {
 		return err

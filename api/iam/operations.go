@@ -9,6 +9,9 @@ import (
 
 // operationTable returns all IAM and STS operations, keyed by service and action.
 func operationTable() map[string]operation {
+	withPolicy := func(handle func(*call, *access.ManagedPolicy) error) func(*call) error {
+		return with((*call).requestedPolicy, handle)
+	}
 	all := map[string]operation{
 		"sts GetCallerIdentity": {handle: (*call).getCallerIdentity, skipAuthorization: true},
 		"sts GetSessionToken":   {handle: (*call).getSessionToken, skipAuthorization: true, returnsSecret: true},
@@ -32,8 +35,8 @@ func operationTable() map[string]operation {
 
 		"iam GetUser":             {handle: (*call).getUser, resource: userOrCallerResource},
 		"iam UpdateUser":          {handle: renameHandler(access.User), resource: entityResource(access.User), mutates: true},
-		"iam ListGroupsForUser":   {handle: (*call).listGroupsForUser, resource: entityResource(access.User)},
-		"iam GetGroup":            {handle: (*call).getGroup, resource: entityResource(access.Group)},
+		"iam ListGroupsForUser":   {handle: withEntity(access.User, (*call).listGroupsForUser), resource: entityResource(access.User)},
+		"iam GetGroup":            {handle: withEntity(access.Group, (*call).getGroup), resource: entityResource(access.Group)},
 		"iam UpdateGroup":         {handle: renameHandler(access.Group), resource: entityResource(access.Group), mutates: true},
 		"iam AddUserToGroup":      {handle: (*call).addUserToGroup, resource: entityResource(access.Group), mutates: true},
 		"iam RemoveUserFromGroup": {handle: (*call).removeUserFromGroup, resource: entityResource(access.Group), mutates: true},
@@ -43,25 +46,25 @@ func operationTable() map[string]operation {
 		"iam UpdateRoleDescription":  {handle: (*call).updateRoleDescription, resource: entityResource(access.Role), mutates: true},
 		"iam UpdateAssumeRolePolicy": {handle: (*call).updateAssumeRolePolicy, resource: entityResource(access.Role), mutates: true},
 
-		"iam CreateAccessKey":      {handle: (*call).createAccessKey, resource: userOrCallerResource, mutates: true, returnsSecret: true},
-		"iam ListAccessKeys":       {handle: (*call).listAccessKeys, resource: userOrCallerResource},
-		"iam UpdateAccessKey":      {handle: (*call).updateAccessKey, resource: userOrCallerResource, mutates: true},
-		"iam DeleteAccessKey":      {handle: (*call).deleteAccessKey, resource: userOrCallerResource, mutates: true},
+		"iam CreateAccessKey":      {handle: with((*call).keyOwner, (*call).createAccessKey), resource: userOrCallerResource, mutates: true, returnsSecret: true},
+		"iam ListAccessKeys":       {handle: with((*call).keyOwner, (*call).listAccessKeys), resource: userOrCallerResource},
+		"iam UpdateAccessKey":      {handle: with((*call).keyOwner, (*call).updateAccessKey), resource: userOrCallerResource, mutates: true},
+		"iam DeleteAccessKey":      {handle: with((*call).keyOwner, (*call).deleteAccessKey), resource: userOrCallerResource, mutates: true},
 		"iam GetAccessKeyLastUsed": {handle: (*call).getAccessKeyLastUsed, resource: keyOwnerResource},
 
 		"iam CreatePolicy":            {handle: (*call).createPolicy, resource: newPolicyResource, mutates: true},
-		"iam GetPolicy":               {handle: (*call).getPolicy, resource: policyResource},
+		"iam GetPolicy":               {handle: withPolicy((*call).getPolicy), resource: policyResource},
 		"iam ListPolicies":            {handle: (*call).listPolicies, resource: pathPrefixResource("policy")},
 		"iam DeletePolicy":            {handle: (*call).deletePolicy, resource: policyResource, mutates: true},
-		"iam CreatePolicyVersion":     {handle: (*call).createPolicyVersion, resource: policyResource, mutates: true},
-		"iam ListPolicyVersions":      {handle: (*call).listPolicyVersions, resource: policyResource},
-		"iam GetPolicyVersion":        {handle: (*call).getPolicyVersion, resource: policyResource},
+		"iam CreatePolicyVersion":     {handle: withPolicy((*call).createPolicyVersion), resource: policyResource, mutates: true},
+		"iam ListPolicyVersions":      {handle: withPolicy((*call).listPolicyVersions), resource: policyResource},
+		"iam GetPolicyVersion":        {handle: withPolicy((*call).getPolicyVersion), resource: policyResource},
 		"iam SetDefaultPolicyVersion": {handle: (*call).setDefaultPolicyVersion, resource: policyResource, mutates: true},
 		"iam DeletePolicyVersion":     {handle: (*call).deletePolicyVersion, resource: policyResource, mutates: true},
-		"iam ListEntitiesForPolicy":   {handle: (*call).listEntitiesForPolicy, resource: policyResource},
+		"iam ListEntitiesForPolicy":   {handle: withPolicy((*call).listEntitiesForPolicy), resource: policyResource},
 		"iam TagPolicy":               {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
 		"iam UntagPolicy":             {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
-		"iam ListPolicyTags":          {handle: (*call).listPolicyTags, resource: policyResource},
+		"iam ListPolicyTags":          {handle: withPolicy((*call).listPolicyTags), resource: policyResource},
 		"iam SimulateCustomPolicy":    {handle: (*call).simulateCustomPolicy},
 		"iam SimulatePrincipalPolicy": {handle: (*call).simulatePrincipalPolicy, resource: policySourceResource},
 	}
@@ -109,16 +112,16 @@ func addEntityOperations(ops map[string]operation, k access.Kind) {
 	add("Put"+name+"Policy", (*call).putInlinePolicy, one, true)
 	add("Get"+name+"Policy", (*call).getInlinePolicy, one, false)
 	add("Delete"+name+"Policy", (*call).deleteInlinePolicy, one, true)
-	add("List"+name+"Policies", (*call).listInlinePolicies, one, false)
+	ops["iam List"+name+"Policies"] = operation{handle: withEntity(k, (*call).listInlinePolicies), resource: one}
 	add("Attach"+name+"Policy", (*call).attachPolicy, one, true)
 	add("Detach"+name+"Policy", (*call).detachPolicy, one, true)
-	add("ListAttached"+name+"Policies", (*call).listAttachedPolicies, one, false)
+	ops["iam ListAttached"+name+"Policies"] = operation{handle: withEntity(k, (*call).listAttachedPolicies), resource: one}
 	if k == access.Group { // groups have no tags, as on AWS
 		return
 	}
 	add("Tag"+name, (*call).updateTags, one, true)
 	add("Untag"+name, (*call).updateTags, one, true)
-	add("List"+name+"Tags", (*call).listTags, one, false)
+	ops["iam List"+name+"Tags"] = operation{handle: withEntity(k, (*call).listTags), resource: one}
 }
 
 // resource describes the target of an operation. Policies are evaluated against it.
@@ -185,9 +188,20 @@ func newPolicyResource(c *call) (resource, error) {
 	return resource{arn: access.ARN(c.account, "policy", pathOrRoot(c.param("Path")), c.param("PolicyName"))}, nil
 }
 
-func pathOrRoot(path string) string {
-	if path == "" {
-		return "/"
+func pathOrRoot(path string) string { return cmp.Or(path, "/") }
+
+// with returns a handler that calls load, and passes the result to handle.
+func with[T any](load func(*call) (T, error), handle func(*call, T) error) func(*call) error {
+	return func(c *call) error {
+		subject, err := load(c)
+		if err != nil {
+			return err
+		}
+		return handle(c, subject)
 	}
-	return path
+}
+
+// withEntity returns a handler that passes the user, group or role of the request to handle.
+func withEntity(k access.Kind, handle func(*call, *access.Entity) error) func(*call) error {
+	return with(func(c *call) (*access.Entity, error) { return c.requestedEntity(k) }, handle)
 }

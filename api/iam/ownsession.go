@@ -31,10 +31,8 @@ func (c *call) assumeWithoutRole() error {
 	}
 	var t access.SessionOptions
 	var err error
-	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
-		if t.Policy, err = c.policyParam("Policy"); err != nil {
-			return err
-		}
+	if t.Policy, err = c.sessionPolicyParam(); err != nil {
+		return err
 	}
 	if t.PolicyARNs, err = c.listParam("PolicyArns", ".arn"); err != nil {
 		return err

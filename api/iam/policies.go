@@ -43,7 +43,6 @@ func (c *call) getInlinePolicy(k access.Kind) error {
 	if !ok {
 		return newAPIError(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", k, name)
 	}
-	c.out.hasResult = true
 	c.out.Elem(kindTitle(k)+"Name", e.Name)
 	c.out.Elem("PolicyName", name)
 	c.out.writeDocument("PolicyDocument", doc)
@@ -58,12 +57,8 @@ func (c *call) deleteInlinePolicy(k access.Kind) error {
 	return c.s.cfg.Store.DeleteInline(c.ctx, c.account, k, e.Name, name)
 }
 
-func (c *call) listInlinePolicies(k access.Kind) error {
-	e, err := c.requestedEntity(k)
-	if err != nil {
-		return err
-	}
-	return writePage(c, "PolicyNames", e.InlinePolicyNames(), func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
+func (c *call) listInlinePolicies(e *access.Entity) error {
+	return writePage(c, "PolicyNames", e.InlinePolicyNames(), func(s string) string { return s }, c.out.Text)
 }
 
 func (c *call) attachPolicy(k access.Kind) error {
@@ -84,11 +79,7 @@ func (c *call) detachPolicy(k access.Kind) error {
 
 // listAttachedPolicies lists the managed policies attached to an entity. It omits policies that
 // have been deleted.
-func (c *call) listAttachedPolicies(k access.Kind) error {
-	e, err := c.requestedEntity(k)
-	if err != nil {
-		return err
-	}
+func (c *call) listAttachedPolicies(e *access.Entity) error {
 	var all []*access.ManagedPolicy
 	prefix := c.param("PathPrefix")
 	for _, a := range e.Attached {
@@ -101,10 +92,8 @@ func (c *call) listAttachedPolicies(k access.Kind) error {
 		}
 	}
 	return writePage(c, "AttachedPolicies", all, policyName, func(m *access.ManagedPolicy) {
-		c.out.Open("member")
 		c.out.Elem("PolicyName", m.Name)
 		c.out.Elem("PolicyArn", m.ARN())
-		c.out.Close("member")
 	})
 }
 
@@ -143,9 +132,7 @@ func (c *call) writePolicyFields(m *access.ManagedPolicy, attachments int) {
 	x.ElemIfNotEmpty("Description", m.Description)
 	x.writeDate("CreateDate", m.Created)
 	x.writeDate("UpdateDate", m.Updated)
-	if len(m.Tags) > 0 {
-		c.writeTags(m.Tags)
-	}
+	c.writeTags(m.Tags)
 }
 
 // requestedPolicy loads the managed policy specified by PolicyArn.
@@ -157,16 +144,8 @@ func (c *call) requestedPolicy() (*access.ManagedPolicy, error) {
 	return c.s.cfg.Store.Policy(c.ctx, c.account, arn)
 }
 
-func (c *call) attachedEntities(m *access.ManagedPolicy) ([]*access.Entity, error) {
-	return c.s.cfg.Store.EntitiesWithPolicy(c.ctx, c.account, m)
-}
-
-func (c *call) getPolicy() error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
-	}
-	holders, err := c.attachedEntities(m)
+func (c *call) getPolicy(m *access.ManagedPolicy) error {
+	holders, err := c.s.cfg.Store.EntitiesWithPolicy(c.ctx, c.account, m)
 	if err == nil {
 		c.out.writeElement("Policy", func() { c.writePolicyFields(m, len(holders)) })
 	}
@@ -213,11 +192,7 @@ func (c *call) listPolicies() error {
 			kept = append(kept, m)
 		}
 	}
-	return writePage(c, "Policies", kept, policyName, func(m *access.ManagedPolicy) {
-		c.out.Open("member")
-		c.writePolicyFields(m, count(m))
-		c.out.Close("member")
-	})
+	return writePage(c, "Policies", kept, policyName, func(m *access.ManagedPolicy) { c.writePolicyFields(m, count(m)) })
 }
 
 func (c *call) deletePolicy() error {
@@ -237,11 +212,7 @@ func (c *call) writeVersion(m *access.ManagedPolicy, v access.Version, withDocum
 	c.out.writeDate("CreateDate", v.Created)
 }
 
-func (c *call) createPolicyVersion() error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
-	}
+func (c *call) createPolicyVersion(m *access.ManagedPolicy) error {
 	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
@@ -259,27 +230,15 @@ func (c *call) createPolicyVersion() error {
 	return nil
 }
 
-func (c *call) listPolicyVersions() error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
-	}
+func (c *call) listPolicyVersions(m *access.ManagedPolicy) error {
 	newestFirst := func(v access.Version) string {
 		n, _ := strconv.Atoi(strings.TrimPrefix(v.ID, "v"))
 		return fmt.Sprintf("%010d", math.MaxInt32-n)
 	}
-	return writePage(c, "Versions", m.Versions, newestFirst, func(v access.Version) {
-		c.out.Open("member")
-		c.writeVersion(m, v, false)
-		c.out.Close("member")
-	})
+	return writePage(c, "Versions", m.Versions, newestFirst, func(v access.Version) { c.writeVersion(m, v, false) })
 }
 
-func (c *call) getPolicyVersion() error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
-	}
+func (c *call) getPolicyVersion(m *access.ManagedPolicy) error {
 	name, err := c.requiredParam("VersionId")
 	if err != nil {
 		return err
@@ -312,12 +271,8 @@ func (c *call) applyToPolicyVersion(apply func(ctx context.Context, account, arn
 	return apply(c.ctx, c.account, m.ARN(), version)
 }
 
-func (c *call) listEntitiesForPolicy() error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
-	}
-	holders, err := c.attachedEntities(m)
+func (c *call) listEntitiesForPolicy(m *access.ManagedPolicy) error {
+	holders, err := c.s.cfg.Store.EntitiesWithPolicy(c.ctx, c.account, m)
 	if err != nil {
 		return err
 	}
@@ -335,15 +290,10 @@ func (c *call) listEntitiesForPolicy() error {
 		return err
 	}
 	for _, k := range []access.Kind{access.Group, access.User, access.Role} {
-		c.out.writeElement("Policy"+kindTitle(k)+"s", func() {
-			for _, i := range part {
-				if e := holders[i]; e.Kind == k {
-					c.out.Open("member")
-					c.out.Elem(kindTitle(k)+"Name", e.Name)
-					c.out.Elem(kindTitle(k)+"Id", e.ID)
-					c.out.Close("member")
-				}
-			}
+		ofKind := slices.DeleteFunc(slices.Clone(part), func(i int) bool { return holders[i].Kind != k })
+		writeList(c.out, "Policy"+kindTitle(k)+"s", ofKind, func(i int) {
+			c.out.Elem(kindTitle(k)+"Name", holders[i].Name)
+			c.out.Elem(kindTitle(k)+"Id", holders[i].ID)
 		})
 	}
 	c.writePageMarker(next)
@@ -362,10 +312,6 @@ func (c *call) updatePolicyTags() error {
 	return c.s.cfg.Store.UpdatePolicyTags(c.ctx, c.account, m.ARN(), f)
 }
 
-func (c *call) listPolicyTags() error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
-	}
+func (c *call) listPolicyTags(m *access.ManagedPolicy) error {
 	return writePage(c, "Tags", m.Tags, tagName, c.writeTag)
 }

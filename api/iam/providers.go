@@ -18,14 +18,14 @@ func addProviderOperations(ops map[string]operation) {
 	}
 	ops["iam CreateOpenIDConnectProvider"] = operation{handle: (*call).createProvider, resource: newProviderResource, mutates: true}
 	ops["iam ListOpenIDConnectProviders"] = operation{handle: (*call).listProviders}
-	add("GetOpenIDConnectProvider", (*call).getProvider, false)
+	add("GetOpenIDConnectProvider", with((*call).requestedProvider, (*call).getProvider), false)
 	add("DeleteOpenIDConnectProvider", (*call).deleteProvider, true)
 	add("UpdateOpenIDConnectProviderThumbprint", (*call).updateThumbprint, true)
 	add("AddClientIDToOpenIDConnectProvider", (*call).addClientID, true)
 	add("RemoveClientIDFromOpenIDConnectProvider", (*call).removeClientID, true)
 	add("TagOpenIDConnectProvider", (*call).updateProviderTags, true)
 	add("UntagOpenIDConnectProvider", (*call).updateProviderTags, true)
-	add("ListOpenIDConnectProviderTags", (*call).listProviderTags, false)
+	add("ListOpenIDConnectProviderTags", with((*call).requestedProvider, (*call).listProviderTags), false)
 }
 
 // providerResource returns the resource for the provider specified in the request. It does not
@@ -84,11 +84,8 @@ func (c *call) createProvider() (err error) {
 	if err != nil {
 		return err
 	}
-	c.out.hasResult = true
 	c.out.Elem(parameterProvider, created.ARN())
-	if len(created.Tags) > 0 {
-		c.writeTags(created.Tags)
-	}
+	c.writeTags(created.Tags)
 	return nil
 }
 
@@ -97,13 +94,7 @@ func (c *call) listProviders() error {
 	if err != nil {
 		return err
 	}
-	c.out.writeElement("OpenIDConnectProviderList", func() {
-		for _, p := range all {
-			c.out.Open("member")
-			c.out.Elem("Arn", p.ARN())
-			c.out.Close("member")
-		}
-	})
+	writeList(c.out, "OpenIDConnectProviderList", all, func(p *access.Provider) { c.out.Elem("Arn", p.ARN()) })
 	return nil
 }
 
@@ -115,26 +106,12 @@ func (c *call) requestedProvider() (*access.Provider, error) {
 	return c.s.cfg.Store.Provider(c.ctx, c.account, arn)
 }
 
-func (c *call) getProvider() error {
-	p, err := c.requestedProvider()
-	if err != nil {
-		return err
-	}
-	writeList := func(element string, all []string) {
-		c.out.writeElement(element, func() {
-			for _, s := range all {
-				c.out.Elem("member", s)
-			}
-		})
-	}
-	c.out.hasResult = true
+func (c *call) getProvider(p *access.Provider) error {
 	c.out.Elem("Url", strings.TrimPrefix(p.Issuer, "https://")) // AWS omits the scheme
-	writeList("ClientIDList", p.ClientIDs)
-	writeList("ThumbprintList", p.Thumbprints)
+	writeList(c.out, "ClientIDList", p.ClientIDs, c.out.Text)
+	writeList(c.out, "ThumbprintList", p.Thumbprints, c.out.Text)
 	c.out.writeDate("CreateDate", p.Created)
-	if len(p.Tags) > 0 {
-		c.writeTags(p.Tags)
-	}
+	c.writeTags(p.Tags)
 	return nil
 }
 
@@ -197,10 +174,6 @@ func (c *call) updateProviderTags() error {
 	return c.modifyProvider(func(p *access.Provider) { p.Tags = f(p.Tags) })
 }
 
-func (c *call) listProviderTags() error {
-	p, err := c.requestedProvider()
-	if err != nil {
-		return err
-	}
+func (c *call) listProviderTags(p *access.Provider) error {
 	return writePage(c, "Tags", p.Tags, tagName, c.writeTag)
 }

@@ -20,7 +20,7 @@ const (
 type response struct {
 	*xmlio.Writer
 	requestID string
-	hasResult bool // the response includes a Result element
+	hasResult bool // the response includes a Result element even if it is empty
 }
 
 const responseBufferSize = 4 << 10 // bytes
@@ -42,7 +42,7 @@ func (r *response) send(w http.ResponseWriter, service, action string) {
 	out := xmlio.New(len(r.B) + responseBufferSize)
 	defer out.Free()
 	out.B = append(out.B, "<"+action+`Response xmlns="`+xmlNamespace(service)+`">`...)
-	if r.hasResult {
+	if r.hasResult || len(r.B) > len(xmlio.Header) {
 		out.Open(action + "Result")
 		out.B = append(out.B, r.B[len(xmlio.Header):]...)
 		out.Close(action + "Result")
@@ -86,7 +86,6 @@ func writeXML(w http.ResponseWriter, status int, requestID string, body []byte) 
 
 // writeElement writes an XML element, calling writeContent between its start and end tags.
 func (r *response) writeElement(name string, writeContent func()) {
-	r.hasResult = true
 	r.Open(name)
 	writeContent()
 	r.Close(name)
@@ -102,4 +101,13 @@ func (r *response) writeDate(name string, t time.Time) {
 // writeDocument writes a percent-encoded policy document, as IAM does.
 func (r *response) writeDocument(name, text string) {
 	r.Elem(name, strings.ReplaceAll(url.QueryEscape(text), "+", "%20"))
+}
+
+// writeList writes a list element. It calls writeMember between the tags of each member.
+func writeList[T any](r *response, element string, items []T, writeMember func(T)) {
+	r.writeElement(element, func() {
+		for _, item := range items {
+			r.writeElement("member", func() { writeMember(item) })
+		}
+	})
 }

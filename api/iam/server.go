@@ -201,7 +201,7 @@ func (c *call) serve(w http.ResponseWriter) error {
 	if !ok {
 		return c.unknownActionError()
 	}
-	if err := c.rejectUnsupportedParams(); err != nil {
+	if err := c.rejectParams(unsupportedParams); err != nil {
 		return err
 	}
 	if err := c.authorize(&op); err != nil {

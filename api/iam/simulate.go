@@ -2,7 +2,6 @@ package iam
 
 import (
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -41,11 +40,8 @@ func (c *call) simulateCustomPolicy() error {
 }
 
 func (c *call) parseSimulation() (sim *simulation, err error) {
-	for name := range c.form.Values {
-		first, _, _ := strings.Cut(name, ".")
-		if slices.Contains(unsupportedSimulationParams, first) {
-			return nil, newAPIError(codeNotImplemented, "%s is not implemented.", first)
-		}
+	if err := c.rejectParams(unsupportedSimulationParams); err != nil {
+		return nil, err
 	}
 	sim = &simulation{}
 	if sim.actions, err = c.listParam("ActionNames", ""); err != nil {
@@ -63,7 +59,8 @@ func (c *call) parseSimulation() (sim *simulation, err error) {
 	if sim.supplied, err = c.compileSimulatedPolicies(sim.resources[0]); err != nil {
 		return nil, err
 	}
-	if sim.supplied.Session, err = c.compileBoundaries(); err != nil {
+	// Permissions boundaries restrict permissions in the same way as session policies.
+	if sim.supplied.Session, err = c.compilePolicyList(parameterBoundary, policy.Rules{Kind: policy.Session, MaxSize: policy.MaxManaged}); err != nil {
 		return nil, err
 	}
 	sim.keys, err = c.contextEntries()
@@ -80,25 +77,21 @@ func (c *call) runSimulation(sim *simulation) error {
 	pair := func(i int) (action, arn string) {
 		return sim.actions[i/len(sim.resources)], sim.resources[i%len(sim.resources)]
 	}
-	outcomes := make([]*permissions.Outcome, len(page))
-	for n, i := range page {
+	outcomes := make(map[int]*permissions.Outcome, len(page))
+	for _, i := range page {
 		if err := c.ctx.Err(); err != nil {
 			return err
 		}
 		action, arn := pair(i)
-		if outcomes[n], err = c.simulateAction(sim, action, arn); err != nil {
+		if outcomes[i], err = c.simulateAction(sim, action, arn); err != nil {
 			return err
 		}
 	}
-	c.out.writeElement("EvaluationResults", func() {
-		for n, i := range page {
-			action, arn := pair(i)
-			c.out.Open("member")
-			c.out.Elem("EvalActionName", action)
-			c.out.Elem("EvalResourceName", arn)
-			c.writeOutcome(sim.subject, outcomes[n])
-			c.out.Close("member")
-		}
+	writeList(c.out, "EvaluationResults", page, func(i int) {
+		action, arn := pair(i)
+		c.out.Elem("EvalActionName", action)
+		c.out.Elem("EvalResourceName", arn)
+		c.writeOutcome(sim.subject, outcomes[i])
 	})
 	c.writePageMarker(next)
 	return nil
@@ -108,31 +101,20 @@ func (c *call) writeOutcome(subject *access.Subject, o *permissions.Outcome) {
 	c.out.Elem("EvalDecision", simulatedEffect(o.Decision.Effect))
 	c.out.writeElement("MatchedStatements", func() {
 		if o.Decision.Source != nil {
-			c.writeMatchedStatement(subject, o.Decision)
+			c.out.writeElement("member", func() { c.writeMatchedStatement(subject, o.Decision) })
 		}
 	})
-	c.out.writeElement("MissingContextValues", func() {
-		for _, key := range o.MissingKeys {
-			c.out.Elem("member", key)
-		}
-	})
+	writeList(c.out, "MissingContextValues", o.MissingKeys, c.out.Text)
 }
 
 // compileSimulatedPolicies compiles the policy documents in the request. ResourcePolicy is treated
 // as the policy of the bucket that contains resource.
 func (c *call) compileSimulatedPolicies(resource string) (*policy.Policies, error) {
-	var p policy.Policies
-	documents, err := c.listParam("PolicyInputList", "")
+	identity, err := c.compilePolicyList("PolicyInputList", policy.Rules{})
 	if err != nil {
 		return nil, err
 	}
-	for i, text := range documents {
-		compiled, err := compileSimulatedPolicy(text, policy.Rules{Name: "PolicyInputList." + strconv.Itoa(i+1)})
-		if err != nil {
-			return nil, err
-		}
-		p.Identity = append(p.Identity, compiled)
-	}
+	p := policy.Policies{Identity: identity}
 	if text := c.param("ResourcePolicy"); text != "" {
 		bucket := simulatedResource(resource, "").Bucket
 		p.Bucket, err = compileSimulatedPolicy(text, policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: c.account, Strict: true})

@@ -57,18 +57,18 @@ func (c *call) simulatePrincipalPolicy() error {
 	return c.runSimulation(sim)
 }
 
-// compileBoundaries compiles the request's permissions boundaries. They restrict permissions in the
-// same way as session policies.
-func (c *call) compileBoundaries() (boundaries []*policy.Policy, err error) {
-	documents, err := c.listParam(parameterBoundary, "")
+// compilePolicyList compiles the policy documents in a list parameter.
+func (c *call) compilePolicyList(name string, rules policy.Rules) (policies []*policy.Policy, err error) {
+	documents, err := c.listParam(name, "")
 	for i, text := range documents {
-		compiled, err := compileSimulatedPolicy(text, policy.Rules{Kind: policy.Session, Name: parameterBoundary + "." + strconv.Itoa(i+1), MaxSize: policy.MaxManaged})
+		rules.Name = name + "." + strconv.Itoa(i+1)
+		compiled, err := compileSimulatedPolicy(text, rules)
 		if err != nil {
 			return nil, err
 		}
-		boundaries = append(boundaries, compiled)
+		policies = append(policies, compiled)
 	}
-	return boundaries, err
+	return policies, err
 }
 
 // simulateAction returns the outcome for one action and resource. It evaluates only the policies,
@@ -113,10 +113,8 @@ func (c *call) writeMatchedStatement(subject *access.Subject, d policy.Decision)
 	case origin.Holder != "":
 		id, source = origin.HolderKind+"_"+origin.Holder+"_"+origin.Name, origin.HolderKind
 	}
-	c.out.Open("member")
 	c.out.Elem("SourcePolicyId", id)
 	c.out.Elem("SourcePolicyType", source)
 	c.out.ElemIfNotEmpty("Sid", d.Sid)
 	c.out.Number("StatementNumber", int64(d.Statement+1))
-	c.out.Close("member")
 }

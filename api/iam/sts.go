@@ -47,18 +47,13 @@ func (c *call) getAccountSummary() error {
 
 // listAccountAliases implements ListAccountAliases. An account's only alias is its name.
 func (c *call) listAccountAliases() error {
-	return writePage(c, "AccountAliases", []string{c.caller.Account.Name}, func(s string) string { return s }, func(s string) { c.out.Elem("member", s) })
+	return writePage(c, "AccountAliases", []string{c.caller.Account.Name}, func(s string) string { return s }, c.out.Text)
 }
 
 func (c *call) getCallerIdentity() error {
-	arn := c.caller.ARN
-	if c.caller.SessionARN != "" {
-		arn = c.caller.SessionARN
-	}
-	c.out.hasResult = true
 	c.out.Elem("UserId", c.caller.ID)
 	c.out.Elem("Account", c.account)
-	c.out.Elem("Arn", arn)
+	c.out.Elem("Arn", c.caller.CallerARN())
 	return nil
 }
 
@@ -162,11 +157,7 @@ func (c *call) assumeRole() error {
 	if err != nil {
 		return err
 	}
-	c.writeCredentials(&s)
-	c.out.writeElement("AssumedRoleUser", func() {
-		c.out.Elem("AssumedRoleId", role.ID+":"+terms.Name)
-		c.out.Elem("Arn", "arn:aws:sts::"+role.Account+":assumed-role/"+role.Name+"/"+terms.Name)
-	})
+	c.writeAssumedRole(&s, "arn:aws:sts::"+role.Account+":assumed-role/"+role.Name+"/"+terms.Name, role.ID+":"+terms.Name)
 	if terms.Policy != "" || len(terms.PolicyARNs)+len(terms.Tags) > 0 {
 		c.out.Number("PackedPolicySize", int64(s.Packed))
 	}
@@ -192,10 +183,8 @@ func (c *call) parseSessionOptions() (opts access.SessionOptions, err error) {
 	if violation != "" {
 		return opts, newAPIError(access.CodeValidation, "1 validation error detected: Value '%s' at 'roleSessionName' failed to satisfy constraint: %s", opts.Name, violation)
 	}
-	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
-		if opts.Policy, err = c.policyParam("Policy"); err != nil {
-			return opts, err
-		}
+	if opts.Policy, err = c.sessionPolicyParam(); err != nil {
+		return opts, err
 	}
 	if opts.PolicyARNs, err = c.listParam("PolicyArns", ".arn"); err != nil {
 		return opts, err
@@ -229,13 +218,10 @@ func (c *call) authorizeRole(arn, action string) (*access.Entity, error) {
 	}
 	refused := newAPIError(codeAccessDenied, "User: %s is not authorized to perform: %s on resource: %s", c.caller.ARN, action, arn)
 	role, err := c.s.cfg.Store.Get(c.ctx, account, access.Role, name)
-	if err != nil {
-		if access.IsNotFound(err) {
-			return nil, refused
-		}
+	if err != nil && !access.IsNotFound(err) {
 		return nil, err
 	}
-	if role.ARN() != arn {
+	if err != nil || role.ARN() != arn {
 		return nil, refused
 	}
 	keys := c.conditionKeys(role.Tags)
@@ -248,4 +234,22 @@ func (c *call) authorizeRole(arn, action string) (*access.Entity, error) {
 		return nil, refused
 	}
 	return role, nil
+}
+
+// sessionPolicyParam returns the inline session policy, or "" if there is none. It rejects an empty
+// parameter, because an accidentally empty policy must not grant full access.
+func (c *call) sessionPolicyParam() (string, error) {
+	if !c.form.Has("Policy") {
+		return "", nil
+	}
+	return c.policyParam("Policy")
+}
+
+// writeAssumedRole writes the credentials and the identity of a role session or federated session.
+func (c *call) writeAssumedRole(s *access.Session, arn, id string) {
+	c.writeCredentials(s)
+	c.out.writeElement("AssumedRoleUser", func() {
+		c.out.Elem("AssumedRoleId", id)
+		c.out.Elem("Arn", arn)
+	})
 }

@@ -104,10 +104,8 @@ func (c *call) trustsBearer(role *access.Entity, b *access.Bearer) bool {
 // MinIO does.
 func (c *call) createSessionFromClaim(token string) (err error) {
 	var t access.SessionOptions
-	if c.form.Has("Policy") { // an accidentally empty policy must not grant full access
-		if t.Policy, err = c.policyParam("Policy"); err != nil {
-			return err
-		}
+	if t.Policy, err = c.sessionPolicyParam(); err != nil {
+		return err
 	}
 	if t.Duration, err = c.sessionDuration(defaultRoleDuration, maxClaimSessionDuration); err != nil {
 		return err
@@ -122,11 +120,7 @@ func (c *call) createSessionFromClaim(token string) (err error) {
 }
 
 func (c *call) writeWebIdentityResult(b *access.Bearer, s *access.Session, arn, id string) {
-	c.writeCredentials(s)
-	c.out.writeElement("AssumedRoleUser", func() {
-		c.out.Elem("AssumedRoleId", id)
-		c.out.Elem("Arn", arn)
-	})
+	c.writeAssumedRole(s, arn, id)
 	c.out.Elem("SubjectFromWebIdentityToken", b.Subject)
 	c.out.Elem("Audience", strings.Join(b.Audience, " "))
 	c.out.Elem("Provider", b.Issuer)
