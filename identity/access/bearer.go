@@ -64,12 +64,9 @@ func claimConditionKeys(provider string, claims map[string][]string) map[string]
 // role. The request contains the bearer's condition keys and extraKeys. If a key is in both, the
 // bearer's value is used.
 func (s *Store) NewBearerRequest(bearer *Bearer, role *Entity, action string, extraKeys map[string][]string) *policy.Request {
-	all := bearer.ConditionKeys()
-	for k, v := range extraKeys {
-		if _, there := all[k]; !there {
-			all[k] = v
-		}
-	}
+	all := map[string][]string{}
+	maps.Copy(all, extraKeys)
+	maps.Copy(all, bearer.ConditionKeys())
 	return &policy.Request{
 		Action: action, Resource: policy.Resource{ARN: role.ARN(), BucketOwner: role.Account},
 		Principal: policy.Principal{Type: policy.Federated, ARN: bearer.Provider.ARN()}, Keys: all, Time: s.cfg.Now(),

@@ -88,7 +88,7 @@ func TestOlderVersionsRejectWebIdentitySessions(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := boxes[0].open(sealed, session.AccessKey); err == nil {
+	if _, err := boxes[0].Open(sealed, session.AccessKey); err == nil {
 		t.Error("token was decrypted without the web suffix")
 	}
 }

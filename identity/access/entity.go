@@ -176,12 +176,7 @@ func (s *Store) Rename(ctx context.Context, account string, k Kind, name, newNam
 		}
 	}
 	return s.updateEntity(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
-		if newName != "" {
-			e.Name = newName
-		}
-		if newPath != "" {
-			e.Path = newPath
-		}
+		e.Name, e.Path = cmp.Or(newName, e.Name), cmp.Or(newPath, e.Path)
 		return nil
 	})
 }

@@ -401,7 +401,7 @@ func (j *importJob) keySteps() (steps []importStep) {
 				return importOutcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
 			}
 			var err error
-			if d.Secret, err = j.store.secrets.seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
+			if d.Secret, err = j.store.secrets.Seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
 				return importOutcome{}, err
 			}
 			c.put(tableKeys, x.AccessKey, &d)

@@ -75,9 +75,7 @@ func (j *importJob) reportExtraKeys(ctx context.Context) error {
 		}
 	}
 	for _, k := range listAll[*Key](n, tableKeys) {
-		owner := k.User
-		owner = cmp.Or(owner, k.Account)
-		if owners[owner] && !atSource[k.AccessKey] {
+		if owners[cmp.Or(k.User, k.Account)] && !atSource[k.AccessKey] {
 			j.result.Notes = append(j.result.Notes, "access key "+k.AccessKey+" exists here but not at the source: delete it here if it was deleted there")
 		}
 	}

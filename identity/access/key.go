@@ -3,7 +3,6 @@ package access
 import (
 	"cmp"
 	"context"
-	"crypto/subtle"
 	"fmt"
 	"math"
 	"slices"
@@ -18,14 +17,7 @@ import (
 // accessKeys returns a user's access keys in sorted order. An empty userID selects the account's
 // root user.
 func (s *snapshot) accessKeys(account, userID string) []*Key {
-	var out []*Key
-	for _, r := range s.tables[tableKeys].docs {
-		if k, ok := r.value.(*Key); ok && k.Account == account && k.User == userID {
-			out = append(out, k)
-		}
-	}
-	slices.SortFunc(out, func(a, b *Key) int { return strings.Compare(a.AccessKey, b.AccessKey) })
-	return out
+	return collectRecords(s, tableKeys, s.tables[tableKeys].names, func(k *Key) bool { return k.Account == account && k.User == userID })
 }
 
 // userID returns the unique ID of the named user. An empty name denotes the root user, whose ID is
@@ -119,9 +111,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 		g = *spec
 	}
 	if g.AccessKey == "" && g.SecretKey == "" {
-		if g.AccessKey, err = randomString(s.cfg.Rand, prefixUserKey, idAlphabet, idLen); err == nil {
-			g.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen)
-		}
+		g.AccessKey, g.SecretKey, err = newCredentials(s.cfg.Rand, prefixUserKey)
 	} else {
 		err = s.validateKeySpec(g)
 	}
@@ -132,7 +122,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 	if err := s.validateKeyRestrictions(&d, true); err != nil {
 		return g, d, err
 	}
-	d.Secret, err = s.secrets.seal([]byte(g.SecretKey), d.additionalData(g.AccessKey))
+	d.Secret, err = s.secrets.Seal([]byte(g.SecretKey), d.additionalData(g.AccessKey))
 	return g, d, err
 }
 
@@ -233,7 +223,7 @@ func (k *Key) evictableAt() int64 {
 // has expired.
 func (s *Store) HasSecret(ctx context.Context, accessKey, secretKey string) (bool, error) {
 	k, err := s.Key(ctx, accessKey)
-	return err == nil && subtle.ConstantTimeCompare([]byte(k.secret), []byte(secretKey)) == 1, err
+	return err == nil && k.HasSecret(secretKey), err
 }
 
 // findOwnedKey returns the access key if it belongs to the named user. An empty name denotes the
@@ -294,7 +284,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 		if err := s.validateKeyRestrictions(d, change.Expires != nil); err != nil {
 			return err
 		}
-		if d.Secret, err = s.secrets.seal([]byte(given.SecretKey), d.additionalData(accessKey)); err != nil {
+		if d.Secret, err = s.secrets.Seal([]byte(given.SecretKey), d.additionalData(accessKey)); err != nil {
 			return err
 		}
 		c.put(tableKeys, accessKey, d)
@@ -322,7 +312,7 @@ func (s *Store) SetUserActive(ctx context.Context, account, user string, active 
 			}
 			d := newKeyDoc(k)
 			d.Disabled, d.Paused = !active, !active
-			if d.Secret, err = s.secrets.seal([]byte(k.secret), d.additionalData(k.AccessKey)); err != nil {
+			if d.Secret, err = s.secrets.Seal([]byte(k.secret), d.additionalData(k.AccessKey)); err != nil {
 				return err
 			}
 			c.put(tableKeys, k.AccessKey, d)

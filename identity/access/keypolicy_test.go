@@ -53,7 +53,7 @@ func TestKeyWithPolicyStaysLimited(t *testing.T) {
 	}
 	k := n.tables[tableKeys].docs["service"].value.(*Key)
 	d := keyDoc{Account: first, Policy: limits}
-	if d.Secret, err = s.secrets.seal([]byte(k.secret), d.additionalData("service")); err != nil {
+	if d.Secret, err = s.secrets.Seal([]byte(k.secret), d.additionalData("service")); err != nil {
 		t.Fatal(err)
 	}
 	d.Policy = "" // simulate an older release, which ignores the field

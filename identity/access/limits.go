@@ -1,6 +1,9 @@
 package access
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // IAM quotas. They limit the amount of IAM data that every node must cache. If AWS has an
 // equivalent quota, the value is either AWS's default or the maximum that AWS grants on request.
@@ -98,22 +101,13 @@ func validateTags(tags []Tag) error {
 
 // MergeTags returns the union of tags and updates. If both contain a key, the tag in updates wins.
 func MergeTags(tags, updates []Tag) []Tag {
-	out := RemoveTags(tags, updates)
-	return append(out, updates...)
+	return append(RemoveTags(tags, updates), updates...)
 }
 
 // RemoveTags returns a copy of tags without the keys that appear in toRemove. Keys are
 // case-insensitive.
 func RemoveTags(tags, toRemove []Tag) []Tag {
-	var out []Tag
-	for _, t := range tags {
-		gone := false
-		for _, d := range toRemove {
-			gone = gone || strings.EqualFold(t.Key, d.Key)
-		}
-		if !gone {
-			out = append(out, t)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(tags), func(t Tag) bool {
+		return slices.ContainsFunc(toRemove, func(r Tag) bool { return strings.EqualFold(t.Key, r.Key) })
+	})
 }

@@ -154,12 +154,17 @@ func (s *Store) AttachmentCounts(ctx context.Context, account string) (map[Attac
 
 // AddVersion adds a version to a managed policy, and optionally makes it the default.
 func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, setDefault bool) (Version, error) {
+	return s.addVersion(ctx, account, arn, doc, setDefault, false)
+}
+
+func (s *Store) addVersion(ctx context.Context, account, arn, doc string, setDefault, evictOldest bool) (v Version, err error) {
 	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
 		return Version{}, err
 	}
-	var v Version
-	return v, s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
-		if len(m.Versions) >= maxVersions {
+	err = s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
+		if full := len(m.Versions) >= maxVersions; full && evictOldest {
+			m.Versions = slices.Delete(m.Versions, 0, 1)
+		} else if full {
 			return newError(CodeLimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", maxVersions)
 		}
 		m.Last++
@@ -170,23 +175,14 @@ func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, setDef
 		}
 		return nil
 	})
+	return v, err
 }
 
 // ReplacePolicy adds a version to a managed policy and makes it the default. If the policy already
 // has maxVersions versions, the oldest is deleted.
 func (s *Store) ReplacePolicy(ctx context.Context, account, arn, doc string) error {
-	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
-		return err
-	}
-	return s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
-		if len(m.Versions) >= maxVersions {
-			m.Versions = slices.Delete(m.Versions, 0, 1)
-		}
-		m.Last++
-		v := Version{"v" + strconv.Itoa(m.Last), s.cfg.Now().UTC(), doc}
-		m.Versions, m.Updated, m.Default = append(m.Versions, v), v.Created, v.ID
-		return nil
-	})
+	_, err := s.addVersion(ctx, account, arn, doc, true, true)
+	return err
 }
 
 // SetDefaultVersion sets the default version of a managed policy.

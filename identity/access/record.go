@@ -162,8 +162,7 @@ func (e *Entity) TrustPolicy() *policy.Policy { return e.trust }
 
 // InlinePolicyNames returns the sorted names of the entity's inline policies.
 func (e *Entity) InlinePolicyNames() []string {
-	names := slices.Sorted(maps.Keys(e.Inline))
-	return names
+	return slices.Sorted(maps.Keys(e.Inline))
 }
 
 // clone returns a copy of the entity that the caller can modify. The copy does not include the
@@ -323,7 +322,7 @@ func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 		}
 		return source
 	case *keyDoc:
-		secret, err := s.secrets.open(v.Secret, v.additionalData(name))
+		secret, err := s.secrets.Open(v.Secret, v.additionalData(name))
 		if err != nil {
 			s.cfg.Logger.Error("cannot decrypt the secret of an access key; the cluster secret may have changed", "key", name)
 			return nil

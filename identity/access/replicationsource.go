@@ -93,7 +93,7 @@ type sourceDoc struct {
 func (d *sourceDoc) additionalData() string { return "source\n" + d.AccessKey }
 
 func (s *Store) decryptSource(d *sourceDoc) (*Source, error) {
-	secret, err := s.secrets.open(d.Secret, d.additionalData())
+	secret, err := s.secrets.Open(d.Secret, d.additionalData())
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +164,7 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 			creds.AccessKey = one.AccessKey
 			d = sourceDoc{Name: one.Name, AccessKey: one.AccessKey, Buckets: map[string]string{}, LiftLocks: one.LiftLocks, Created: one.Created}
 			maps.Copy(d.Buckets, one.owners)
-			d.Secret, err = s.secrets.seal([]byte(one.secret), d.additionalData())
+			d.Secret, err = s.secrets.Seal([]byte(one.secret), d.additionalData())
 		case exists:
 			return newError(CodeUnmodifiable, "The record of source %s cannot be read. Remove the source and add it again.", name)
 		case len(c.snap.tables[tableSources].docs) >= maxSources:
@@ -193,14 +193,11 @@ func (s *Store) AddSource(ctx context.Context, name string, owners map[string]st
 
 // generateSourceKey generates credentials for a new source and stores them in d.
 func (s *Store) generateSourceKey(d *sourceDoc) (creds sigv4.Credentials, err error) {
-	if creds.AccessKey, err = randomString(s.cfg.Rand, sourceKeyPrefix, idAlphabet, idLen); err != nil {
-		return creds, err
-	}
-	if creds.SecretKey, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {
+	if creds.AccessKey, creds.SecretKey, err = newCredentials(s.cfg.Rand, sourceKeyPrefix); err != nil {
 		return creds, err
 	}
 	d.AccessKey = creds.AccessKey
-	d.Secret, err = s.secrets.seal([]byte(creds.SecretKey), d.additionalData())
+	d.Secret, err = s.secrets.Seal([]byte(creds.SecretKey), d.additionalData())
 	return creds, err
 }
 

@@ -216,7 +216,7 @@ func listAll[T any](snap *snapshot, table int) []T {
 }
 
 func collectRecords[T any](snap *snapshot, table int, names []string, match func(T) bool) []T {
-	out := make([]T, 0, len(names))
+	out := []T{}
 	for _, name := range names {
 		if v, ok := snap.tables[table].docs[name].value.(T); ok && match(v) {
 			out = append(out, v)

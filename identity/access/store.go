@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -22,7 +23,7 @@ import (
 // concurrent use.
 type Store struct {
 	cfg           Config
-	secrets, macs box
+	secrets, macs Box
 	root          *Identity // root user of the first account
 	rootSecret    string
 	canned        map[string]*ManagedPolicy
@@ -54,12 +55,12 @@ func New(cfg Config) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{cfg: cfg, refreshLock: make(chan struct{}, 1), writeLock: make(chan struct{}, 1), usage: map[string]*keyUsage{}, savedUsage: map[string]int64{}, rootSecret: cfg.Root.Password()}
-	for purpose, to := range map[string]*box{"access-keys": &s.secrets, purposeTokens: &s.macs} {
-		key, err := cfg.Secret.Derive(purpose, 32)
-		if err != nil {
-			return nil, fmt.Errorf("access: %w", err)
-		}
-		*to = box{key: key, rand: cfg.Rand}
+	var err error
+	if s.secrets, err = NewBox(cfg.Secret, "access-keys", cfg.Rand); err != nil {
+		return nil, err
+	}
+	if s.macs, err = NewBox(cfg.Secret, purposeTokens, cfg.Rand); err != nil {
+		return nil, err
 	}
 	a, err := FirstAccount(cfg)
 	if err != nil {
@@ -94,11 +95,7 @@ func FirstAccount(cfg Config) (Account, error) {
 
 // formatAccountID converts eight bytes to a 12-digit account ID with no leading zero.
 func formatAccountID(b []byte) string {
-	var n uint64
-	for _, x := range b {
-		n = n<<8 | uint64(x)
-	}
-	return fmt.Sprintf("%012d", 100_000_000_000+n%900_000_000_000)
+	return fmt.Sprintf("%012d", 100_000_000_000+binary.BigEndian.Uint64(b)%900_000_000_000)
 }
 
 // FirstAccount returns the first account, whose root user has all permissions.

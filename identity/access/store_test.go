@@ -341,14 +341,14 @@ func TestNoSecretIsStoredOrPrinted(t *testing.T) {
 		}
 	}
 	// A sealed secret is bound to its access key and cannot be opened with a different one.
-	sealed := must[[]byte](t)(s.secrets.seal([]byte("x"), "one"))
-	if _, err := s.secrets.open(sealed, "two"); err == nil {
+	sealed := must[[]byte](t)(s.secrets.Seal([]byte("x"), "one"))
+	if _, err := s.secrets.Open(sealed, "two"); err == nil {
 		t.Error("a secret opens under another access key")
 	}
 	for bit := range 8 * len(sealed) {
 		other := bytes.Clone(sealed)
 		other[bit/8] ^= 1 << (bit % 8)
-		if _, err := s.secrets.open(other, "one"); err == nil {
+		if _, err := s.secrets.Open(other, "one"); err == nil {
 			t.Fatalf("decryption succeeded with bit %d flipped", bit)
 		}
 	}

@@ -177,10 +177,7 @@ func (s *Store) newSession(ctx context.Context, c claims, opts SessionOptions) (
 // issueSession generates credentials and a token for c. The session expires after the given
 // duration, but no later than any of the deadlines. Zero deadlines are ignored.
 func (s *Store) issueSession(c claims, duration time.Duration, minTokenLen int, deadlines ...time.Time) (session Session, err error) {
-	if c.Key, err = randomString(s.cfg.Rand, prefixSession, idAlphabet, idLen); err != nil {
-		return session, err
-	}
-	if c.Secret, err = randomString(s.cfg.Rand, "", secretAlphabet, secretKeyLen); err != nil {
+	if c.Key, c.Secret, err = newCredentials(s.cfg.Rand, prefixSession); err != nil {
 		return session, err
 	}
 	now := s.cfg.Now()
@@ -203,7 +200,7 @@ func (s *Store) issueSession(c claims, duration time.Duration, minTokenLen int, 
 	if err != nil {
 		return session, err
 	}
-	sealed, err := boxes[0].seal(plain, c.additionalData())
+	sealed, err := boxes[0].Seal(plain, c.additionalData())
 	if err != nil {
 		return session, err
 	}
@@ -232,7 +229,7 @@ func (s *Store) decodeToken(accessKey, token string) (c claims, ok bool) {
 	}
 	for _, b := range boxes {
 		for _, suffix := range []string{"", webSuffix} {
-			if plain, err := b.open(sealed, accessKey+suffix); err == nil {
+			if plain, err := b.Open(sealed, accessKey+suffix); err == nil {
 				err = json.Unmarshal(plain, &c)
 				c.limitRootSession()
 				return c, err == nil && c.Key == accessKey && c.Secret != "" && c.additionalData() == accessKey+suffix
@@ -247,13 +244,13 @@ const purposeTokens = "session-tokens"
 
 // tokenBoxes returns the boxes that can decrypt session tokens. The first box is used to encrypt
 // new tokens.
-func (s *Store) tokenBoxes() (boxes []box, err error) {
+func (s *Store) tokenBoxes() (boxes []Box, err error) {
 	for _, clusterSecret := range s.cfg.Sessions() {
-		key, err := clusterSecret.Derive(purposeTokens, 32)
+		b, err := NewBox(clusterSecret, purposeTokens, s.cfg.Rand)
 		if err != nil {
-			return nil, fmt.Errorf("access: %w", err)
+			return nil, err
 		}
-		boxes = append(boxes, box{key: key, rand: s.cfg.Rand})
+		boxes = append(boxes, b)
 	}
 	if len(boxes) == 0 {
 		return nil, errDecrypt
