@@ -43,11 +43,7 @@ func (c *call) grantsToOthers() bool {
 
 // applyObjectACL sets the ACL and the owner in the attributes of a new object. Default values are
 // not stored.
-func (c *call) applyObjectACL(attrs *object.Attributes) error {
-	b, err := c.bucketInfo()
-	if err != nil {
-		return err
-	}
+func (c *call) applyObjectACL(b *object.BucketInfo, attrs *object.Attributes) error {
 	l, err := c.newObjectACL(b)
 	if err != nil {
 		return err
@@ -74,8 +70,7 @@ func (c *call) getObjectACL(b *object.BucketInfo) error {
 	if l == nil {
 		return kind.New(kind.Corrupt, "the ACL of an object in bucket %q is corrupt; set it again", b.Name)
 	}
-	c.w.setVersionHeader(i.VersionID)
-	c.sendDocument(l)
+	c.sendSubresource(i.VersionID, l)
 	return nil
 }
 
@@ -97,9 +92,5 @@ func (c *call) putObjectACL() error {
 	if err != nil {
 		return err
 	}
-	if err := c.updateObject(object.UpdateRequest{ACL: []byte(xmlio.Marshal(l)), EventsFunc: c.eventsFunc(c.key, notification.ObjectACLPut, "")}); err != nil {
-		return err
-	}
-	c.w.sendEmpty(http.StatusOK)
-	return nil
+	return c.updateObject(object.UpdateRequest{ACL: []byte(xmlio.Marshal(l))}, notification.ObjectACLPut, http.StatusOK)
 }

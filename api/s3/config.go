@@ -127,14 +127,10 @@ func (c *Config) validate() error {
 		return fmt.Errorf("s3: %w", err)
 	}
 	c.Domains = domains
-	if c.idleTimeout <= 0 {
-		c.idleTimeout = defaultIdle
-	}
+	c.idleTimeout = cmp.Or(c.idleTimeout, defaultIdle)
 	c.decisionAge = cmp.Or(c.decisionAge, defaultDecisionAge)
 	c.documentTime = cmp.Or(c.documentTime, defaultDocumentTime)
-	if c.keepAlive <= 0 {
-		c.keepAlive = defaultKeepAlive
-	}
+	c.keepAlive = cmp.Or(c.keepAlive, defaultKeepAlive)
 	if c.Now == nil {
 		c.Now = time.Now
 	}

@@ -15,8 +15,8 @@ import (
 
 // copyObject implements CopyObject. Copying an object onto itself updates it in place, for example
 // to rotate its SSE-C key.
-func (c *call) copyObject() error {
-	req, err := c.parseCopyRequest()
+func (c *call) copyObject(b *object.BucketInfo) error {
+	req, err := c.parseCopyRequest(b)
 	if err != nil {
 		return err
 	}
@@ -48,13 +48,13 @@ func setSourceVersionHeader(h *headers, version string) {
 	}
 }
 
-func (c *call) parseCopyRequest() (object.CopyRequest, error) {
+func (c *call) parseCopyRequest(b *object.BucketInfo) (object.CopyRequest, error) {
 	req := object.CopyRequest{Bucket: c.bucket, Key: c.key, Events: c.eventsFunc(c.key, notification.ObjectCreatedCopy, "")}
 	var err error
-	if req.Attributes, err = c.parseAttributes(); err != nil {
+	if req.Attributes, err = c.parseAttributes(b); err != nil {
 		return req, err
 	}
-	if err = c.parseWriteEncryption(); err != nil {
+	if err = c.parseWriteEncryption(b); err != nil {
 		return req, err
 	}
 	if req.Source, err = c.parseSourceHeaders(); err != nil {

@@ -47,8 +47,7 @@ func (c *call) applyCORS() {
 	if err != nil || rules == nil {
 		return
 	}
-	method := c.header(headerRequestMethod)
-	method = cmp.Or(method, c.r.Method)
+	method := cmp.Or(c.header(headerRequestMethod), c.r.Method)
 	if allowed := rules.ResponseHeaders(origin, method); allowed != nil {
 		c.w.setCORSHeaders(allowed)
 		return

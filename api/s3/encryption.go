@@ -3,6 +3,7 @@ package s3
 import (
 	"holdfast/api/s3/bucketconfig"
 	"holdfast/identity/policy"
+	"holdfast/object"
 	"holdfast/seal"
 )
 
@@ -15,16 +16,12 @@ const (
 
 // parseWriteEncryption determines the encryption of a new object or multipart upload from the
 // request headers or the bucket default.
-func (c *call) parseWriteEncryption() error {
+func (c *call) parseWriteEncryption(b *object.BucketInfo) error {
 	requested, err := c.keys.SSEHeaders(c.r.Header).Parse()
 	if err != nil {
 		return err
 	}
 	if err := c.keys.ParseCustomer(c.r.Header); err != nil {
-		return err
-	}
-	b, err := c.bucketInfo()
-	if err != nil {
 		return err
 	}
 	if c.keys.Customer != nil {
@@ -43,12 +40,8 @@ func (c *call) parseWriteEncryption() error {
 
 // parsePartEncryption parses the SSE-C key of a part, and checks that the bucket has not
 // blocked SSE-C since the upload was created.
-func (c *call) parsePartEncryption() error {
+func (c *call) parsePartEncryption(b *object.BucketInfo) error {
 	if err := c.keys.ParseUpload(c.r.Header); err != nil || c.keys.Customer == nil {
-		return err
-	}
-	b, err := c.bucketInfo()
-	if err != nil {
 		return err
 	}
 	return c.s.buckets.CheckSSECAllowed(b)

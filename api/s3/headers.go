@@ -43,20 +43,20 @@ func (c *call) checkHeaders() error {
 }
 
 // parseAttributes returns the attributes of a new object from the request headers.
-func (c *call) parseAttributes() (object.Attributes, error) {
+func (c *call) parseAttributes(b *object.BucketInfo) (object.Attributes, error) {
 	var a object.Attributes
 	if err := params.RejectUnsupported(c.r.Header); err != nil {
 		return a, err
 	}
 	a.Writer = writerID(&c.principal.Principal)
-	if err := c.applyObjectACL(&a); err != nil {
+	if err := c.applyObjectACL(b, &a); err != nil {
 		return a, err
 	}
 	if err := params.ParseObjectHeaders(&a, c.r.Header); err != nil {
 		return a, err
 	}
 	var err error
-	a.Protection, err = c.parseProtection()
+	a.Protection, err = c.parseProtection(b)
 	return a, err
 }
 

@@ -36,8 +36,7 @@ func (c *call) getObjectRetention(b *object.BucketInfo) error {
 	if toLockRetention(i.Retention).Mode == lock.NoMode {
 		return s3err.Standard(kind.NoObjectLock)
 	}
-	c.w.setVersionHeader(i.VersionID)
-	c.sendDocument(toLockRetention(i.Retention))
+	c.sendSubresource(i.VersionID, toLockRetention(i.Retention))
 	return nil
 }
 
@@ -55,11 +54,7 @@ func (c *call) putObjectRetention() error {
 	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
-	if err := c.updateObject(object.UpdateRequest{Retention: toStoredRetention(r), BypassGovernance: c.canBypassGovernance(c.key), EventsFunc: c.eventsFunc(c.key, eventLock, "")}); err != nil {
-		return err
-	}
-	c.w.sendEmpty(http.StatusOK)
-	return nil
+	return c.updateObject(object.UpdateRequest{Retention: toStoredRetention(r), BypassGovernance: c.canBypassGovernance(c.key)}, eventLock, http.StatusOK)
 }
 
 // getObjectLegalHold implements GetObjectLegalHold.
@@ -74,8 +69,7 @@ func (c *call) getObjectLegalHold(b *object.BucketInfo) error {
 	if !i.LegalHold && !i.HoldReleased {
 		return s3err.Standard(kind.NoObjectLock)
 	}
-	c.w.setVersionHeader(i.VersionID)
-	c.sendDocument(lock.Hold(i.LegalHold))
+	c.sendSubresource(i.VersionID, lock.Hold(i.LegalHold))
 	return nil
 }
 
@@ -92,24 +86,15 @@ func (c *call) putObjectLegalHold() error {
 	if err := c.requireObjectLock(); err != nil {
 		return err
 	}
-	on := bool(hold)
-	if err := c.updateObject(object.UpdateRequest{LegalHold: &on, EventsFunc: c.eventsFunc(c.key, eventLock, "")}); err != nil {
-		return err
-	}
-	c.w.sendEmpty(http.StatusOK)
-	return nil
+	return c.updateObject(object.UpdateRequest{LegalHold: new(bool(hold))}, eventLock, http.StatusOK)
 }
 
 // parseProtection returns the retention and legal hold for a new version. If the headers specify no
 // retention, the bucket's default retention applies. If that default cannot be parsed,
 // parseProtection returns an error rather than let the object be stored unprotected.
-func (c *call) parseProtection() (object.Protection, error) {
+func (c *call) parseProtection(b *object.BucketInfo) (object.Protection, error) {
 	var p object.Protection
 	h := params.Lock(c.r.Header)
-	b, err := c.bucketInfo()
-	if err != nil {
-		return p, err
-	}
 	if h.IsSet() {
 		if err := lock.CheckBucket(b.ObjectLock); err != nil {
 			return p, err

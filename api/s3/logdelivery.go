@@ -68,7 +68,7 @@ func (s *Server) StoreLog(ctx context.Context, batch *accesslog.Batch) error {
 	if err := c.rejectIfImporting(); err != nil {
 		return err
 	}
-	a, err := c.parseAttributes()
+	a, err := c.parseAttributes(c.cachedBucket)
 	if err != nil {
 		return err
 	}

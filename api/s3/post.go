@@ -86,11 +86,15 @@ func (c *call) rejectInvalidForm(boundary string) (err error) {
 
 // storeForm stores the form's file as an object.
 func (c *call) storeForm(f *form.Form) error {
-	a, err := c.parseAttributes()
+	b, err := c.bucketInfo()
 	if err != nil {
 		return err
 	}
-	if err := c.parseWriteEncryption(); err != nil {
+	a, err := c.parseAttributes(b)
+	if err != nil {
+		return err
+	}
+	if err := c.parseWriteEncryption(b); err != nil {
 		return err
 	}
 	var u uploadBody

@@ -13,18 +13,18 @@ import (
 )
 
 // putObject implements PutObject.
-func (c *call) putObject() error {
+func (c *call) putObject(b *object.BucketInfo) error {
 	if c.header(headerReplica) != "" {
-		return c.putReplica()
+		return c.putReplica(b)
 	}
-	a, err := c.parseAttributes()
+	a, err := c.parseAttributes(b)
 	if err != nil {
 		return err
 	}
 	if c.header(ciphertext.Header) != "" {
 		return c.putCiphertext(a)
 	}
-	if err := c.parseWriteEncryption(); err != nil {
+	if err := c.parseWriteEncryption(b); err != nil {
 		return err
 	}
 	cond, err := params.WriteCondition(c.r.Header)

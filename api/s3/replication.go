@@ -40,7 +40,7 @@ const (
 
 // putReplica stores a version from another cluster. The sender can omit the body to find out
 // whether it needs to send the data.
-func (c *call) putReplica() error {
+func (c *call) putReplica(b *object.BucketInfo) error {
 	if c.sourceCluster == nil {
 		return c.rejectUserReplica()
 	}
@@ -55,7 +55,7 @@ func (c *call) putReplica() error {
 	if r.Sealed == nil && c.payload.DecodedLength > object.MaxPutSize {
 		return s3err.Standard(kind.EntityTooLarge)
 	}
-	if err := c.applyUploadRulesToReplica(r); err != nil {
+	if err := c.applyUploadRulesToReplica(b, r); err != nil {
 		return err
 	}
 	event, marker := notification.ObjectCreatedPut, ""
@@ -87,7 +87,7 @@ func (c *call) openTransferBody() (io.Reader, error) {
 // applyUploadRulesToReplica validates a replica and applies the bucket's defaults as for a normal
 // upload. The replica keeps its version ID, modification time, ETag and locks. Its retention is
 // extended if it is shorter than the bucket's default.
-func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
+func (c *call) applyUploadRulesToReplica(b *object.BucketInfo, r *object.Replica) (err error) {
 	r.LiftLocks = c.sourceCluster.LiftLocks
 	if r.DeleteMarker {
 		return nil
@@ -102,10 +102,6 @@ func (c *call) applyUploadRulesToReplica(r *object.Replica) error {
 		return err
 	}
 	r.Attributes = a
-	b, err := c.bucketInfo()
-	if err != nil {
-		return err
-	}
 	var byDefault seal.SSE
 	if r.Sealed != nil { // SSE-C takes precedence over the default encryption
 		err = c.s.buckets.ApplySSECBlock(b, r.Sealed)

@@ -1,6 +1,7 @@
 package s3
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 	"time"
@@ -46,7 +47,7 @@ func (r *response) Write(b []byte) (int, error) {
 		return 0, nil
 	}
 	if !r.started {
-		r.WriteHeader(r.pendingStatus())
+		r.WriteHeader(cmp.Or(r.status, http.StatusOK))
 	} else {
 		r.extendDeadline(time.Now())
 	}
@@ -58,13 +59,6 @@ func (r *response) Write(b []byte) (int, error) {
 		r.writeErr = err
 	}
 	return n, err
-}
-
-func (r *response) pendingStatus() int {
-	if r.status != 0 {
-		return r.status
-	}
-	return http.StatusOK
 }
 
 // extendDeadline sets the write deadline to now plus the idle timeout. The argument must come from
@@ -139,8 +133,10 @@ func (r *response) addErrorHeader(name, value string) {
 	r.errorHeaders = append(r.errorHeaders, params.Override{Header: name, Value: value})
 }
 
-// sendDocument sends an XML document with status 200.
-func (c *call) sendDocument(doc xmlio.Writable) {
+// sendSubresource sends the document of a version's sub-resource, such as its tags.
+func (c *call) sendSubresource(version string, doc xmlio.Writable) {
+	c.w.setVersionHeader(version)
+
 	c.send(http.StatusOK, contentXML, []byte(xmlio.Marshal(doc)))
 }
 

@@ -164,14 +164,14 @@ func objectRoutes() []route {
 		{op: "RenameObject", method: put, level: o, query: "renameObject"},
 		{op: "PutObjectRetention", method: put, level: o, query: "retention", run: (*call).putObjectRetention},
 		{op: "PutObjectTagging", method: put, level: o, query: "tagging", run: (*call).putObjectTagging},
-		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: params.HeaderCopySource, run: (*call).uploadPartCopy},
+		{op: "UploadPartCopy", method: put, level: o, query: "uploadId", header: params.HeaderCopySource, run: withBucket((*call).uploadPartCopy)},
 		// A request with partNumber but no uploadId must not be routed to PutObject and overwrite
 		// the key.
-		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: params.HeaderCopySource, run: (*call).uploadPartCopy},
-		{op: "UploadPart", method: put, level: o, query: "uploadId", run: (*call).uploadPart},
-		{op: "UploadPart", method: put, level: o, query: "partNumber", run: (*call).uploadPart},
-		{op: "CopyObject", method: put, level: o, header: params.HeaderCopySource, run: (*call).copyObject},
-		{op: opPutObject, method: put, level: o, run: (*call).putObject},
+		{op: "UploadPartCopy", method: put, level: o, query: "partNumber", header: params.HeaderCopySource, run: withBucket((*call).uploadPartCopy)},
+		{op: "UploadPart", method: put, level: o, query: "uploadId", run: withBucket((*call).uploadPart)},
+		{op: "UploadPart", method: put, level: o, query: "partNumber", run: withBucket((*call).uploadPart)},
+		{op: "CopyObject", method: put, level: o, header: params.HeaderCopySource, run: withBucket((*call).copyObject)},
+		{op: opPutObject, method: put, level: o, run: withBucket((*call).putObject)},
 
 		{op: "RestoreObject", method: post, level: o, query: "restore"},
 		{op: "SelectObjectContent", method: post, level: o, query: "select"},

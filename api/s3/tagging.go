@@ -21,8 +21,7 @@ func (c *call) getObjectTagging() error {
 	if err != nil {
 		return err
 	}
-	c.w.setVersionHeader(i.VersionID)
-	c.sendDocument(set)
+	c.sendSubresource(i.VersionID, set)
 	return nil
 }
 
@@ -36,22 +35,12 @@ func (c *call) putObjectTagging() error {
 	if err != nil {
 		return err
 	}
-	tags := set.Header()
-	if err := c.updateObject(object.UpdateRequest{Tags: &tags, EventsFunc: c.eventsFunc(c.key, notification.ObjectTaggingPut, "")}); err != nil {
-		return c.mapDeleteMarkerError(err)
-	}
-	c.w.sendEmpty(http.StatusOK)
-	return nil
+	return c.mapDeleteMarkerError(c.updateObject(object.UpdateRequest{Tags: new(set.Header())}, notification.ObjectTaggingPut, http.StatusOK))
 }
 
 // deleteObjectTagging implements DeleteObjectTagging.
 func (c *call) deleteObjectTagging() error {
-	none := ""
-	if err := c.updateObject(object.UpdateRequest{Tags: &none, EventsFunc: c.eventsFunc(c.key, notification.ObjectTaggingDelete, "")}); err != nil {
-		return c.mapDeleteMarkerError(err)
-	}
-	c.w.sendEmpty(http.StatusNoContent)
-	return nil
+	return c.mapDeleteMarkerError(c.updateObject(object.UpdateRequest{Tags: new("")}, notification.ObjectTaggingDelete, http.StatusNoContent))
 }
 
 // mapDeleteMarkerError converts NoSuchKey to MethodNotAllowed if the current version is a delete

@@ -2,7 +2,6 @@ package s3
 
 import (
 	"net/http"
-	"strconv"
 
 	"holdfast/api/s3/checksums"
 	"holdfast/api/s3/params"
@@ -18,10 +17,10 @@ import (
 func (c *call) createUpload(b *object.BucketInfo) error {
 	req := object.CreateUploadRequest{Bucket: c.bucket, Key: c.key, Initiator: c.ownerID()}
 	var err error
-	if req.Attributes, err = c.parseAttributes(); err != nil {
+	if req.Attributes, err = c.parseAttributes(b); err != nil {
 		return err
 	}
-	if err = c.parseWriteEncryption(); err != nil {
+	if err = c.parseWriteEncryption(b); err != nil {
 		return err
 	}
 	req.Customer, req.SSE = c.keys.Customer, c.keys.SSE
@@ -45,12 +44,12 @@ func (c *call) createUpload(b *object.BucketInfo) error {
 }
 
 // uploadPart implements UploadPart.
-func (c *call) uploadPart() error {
+func (c *call) uploadPart(b *object.BucketInfo) error {
 	id, number, err := c.query.Part()
 	if err != nil {
 		return err
 	}
-	if err := c.parsePartEncryption(); err != nil {
+	if err := c.parsePartEncryption(b); err != nil {
 		return err
 	}
 	u, err := c.openUploadBody()
@@ -75,12 +74,12 @@ func (c *call) uploadPart() error {
 }
 
 // uploadPartCopy implements UploadPartCopy.
-func (c *call) uploadPartCopy() error {
+func (c *call) uploadPartCopy(b *object.BucketInfo) error {
 	id, number, err := c.query.Part()
 	if err != nil {
 		return err
 	}
-	if err := c.parsePartEncryption(); err != nil {
+	if err := c.parsePartEncryption(b); err != nil {
 		return err
 	}
 	src, err := c.parseSourceHeaders()
@@ -133,11 +132,9 @@ func (c *call) listParts(b *object.BucketInfo) error {
 	if err != nil {
 		return err
 	}
-	after := 0
-	if v := c.query.Get("part-number-marker"); v != "" {
-		if after, err = strconv.Atoi(v); err != nil || after < 0 {
-			return s3err.InvalidValue("part-number-marker", v, "Argument part-number-marker must be an integer between 0 and 2147483647")
-		}
+	after, err := params.NonNegative("part-number-marker", c.query.Get("part-number-marker"), 0)
+	if err != nil {
+		return err
 	}
 	if err := c.keys.ParseUpload(c.r.Header); err != nil {
 		return err

@@ -37,11 +37,11 @@ func (c *call) statObject() (object.Info, error) {
 	return i, c.reauthorizeObject(&i)
 }
 
-// updateObject modifies the version that the request addresses, and sets the version ID header in
-// the response. If the object was looked up during authorization, the update applies only to that
+// updateObject modifies the version that the request addresses, and responds with the given
+// status. If the object was looked up during authorization, the update applies only to that
 // exact version, because the current or null version may have been replaced in the meantime.
-func (c *call) updateObject(r object.UpdateRequest) error {
-	r.Bucket, r.Key = c.bucket, c.key
+func (c *call) updateObject(r object.UpdateRequest, event string, status int) error {
+	r.Bucket, r.Key, r.EventsFunc = c.bucket, c.key, c.eventsFunc(c.key, event, "")
 	var err error
 	if r.VersionID, err = c.query.VersionID(); err != nil {
 		return err
@@ -60,5 +60,6 @@ func (c *call) updateObject(r object.UpdateRequest) error {
 		return err
 	}
 	c.w.setVersionHeader(i.VersionID)
+	c.w.sendEmpty(status)
 	return nil
 }

@@ -182,17 +182,8 @@ func RequestedAttributes(h http.Header) (map[string]bool, error) {
 
 // PartsPage returns the maximum number of parts to list and the part number to start after.
 func PartsPage(h http.Header) (limit, after int, err error) {
-	limit = object.MaxListKeys
-	if v := First(h["X-Amz-Max-Parts"]); v != "" {
-		if limit, err = strconv.Atoi(v); err != nil || limit < 0 {
-			return 0, 0, s3err.InvalidValue("x-amz-max-parts", v, "Argument x-amz-max-parts must be an integer between 0 and 2147483647")
-		}
-		limit = min(limit, object.MaxListKeys)
+	if limit, err = NonNegative("x-amz-max-parts", First(h["X-Amz-Max-Parts"]), object.MaxListKeys); err == nil {
+		after, err = NonNegative("x-amz-part-number-marker", First(h["X-Amz-Part-Number-Marker"]), 0)
 	}
-	if v := First(h["X-Amz-Part-Number-Marker"]); v != "" {
-		if after, err = strconv.Atoi(v); err != nil || after < 0 {
-			return 0, 0, s3err.InvalidValue("x-amz-part-number-marker", v, "Argument x-amz-part-number-marker must be an integer between 0 and 2147483647")
-		}
-	}
-	return limit, after, nil
+	return min(limit, object.MaxListKeys), after, err
 }

@@ -5,8 +5,11 @@ package params
 import (
 	"net/http"
 	"net/netip"
+	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"holdfast/api/s3/s3err"
 )
 
 // First returns the first value of a header, or "".
@@ -67,4 +70,17 @@ func looksLikeIPv4(name string) bool {
 	}
 	_, err := netip.ParseAddr(name)
 	return err == nil || strings.Trim(name, "0123456789.") == ""
+}
+
+// NonNegative parses the integer value of a header or query parameter. It returns defaultValue if
+// the value is empty.
+func NonNegative(name, value string, defaultValue int) (int, error) {
+	if value == "" {
+		return defaultValue, nil
+	}
+	n, err := strconv.Atoi(value)
+	if err != nil || n < 0 {
+		return 0, s3err.InvalidValue(name, value, "Argument %s must be an integer between 0 and 2147483647", name)
+	}
+	return n, nil
 }

@@ -1,6 +1,7 @@
 package s3xml
 
 import (
+	"cmp"
 	"strconv"
 
 	"holdfast/api/s3/checksums"
@@ -30,12 +31,7 @@ func writeUser(x *xmlio.Writer, element string, u acl.User) {
 	x.Close(element)
 }
 
-func storageClass(class string) string {
-	if class == "" {
-		return "STANDARD"
-	}
-	return class
-}
+func storageClass(class string) string { return cmp.Or(class, "STANDARD") }
 
 // writeChecksum adds a stored checksum to an XML response.
 func writeChecksum(x *xmlio.Writer, v *object.ChecksumValue) {

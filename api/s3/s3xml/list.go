@@ -85,11 +85,9 @@ func writeDelimiter(x *xmlio.Writer, delimiter string, encodeKeys bool) {
 
 // writeEntries writes the keys and then the common prefixes, in the same order as AWS.
 func (l *Listing) writeEntries(x *xmlio.Writer) {
-	prefixes := false
 	for i := range l.Page.Entries {
 		e := &l.Page.Entries[i]
 		if e.CommonPrefix {
-			prefixes = true
 			continue
 		}
 		x.B = append(x.B, "<Contents>"...)
@@ -107,15 +105,8 @@ func (l *Listing) writeEntries(x *xmlio.Writer) {
 		}
 		x.B = append(x.B, "</Contents>"...)
 	}
-	if !prefixes {
-		return
-	}
 	for i := range l.Page.Entries {
-		if e := &l.Page.Entries[i]; e.CommonPrefix {
-			x.B = append(x.B, "<CommonPrefixes>"...)
-			x.Key("Prefix", e.Key, l.EncodeKeys)
-			x.B = append(x.B, "</CommonPrefixes>"...)
-		}
+		writeCommonPrefix(x, l.Page.Entries[i].CommonPrefix, l.Page.Entries[i].Key, l.EncodeKeys)
 	}
 }
 
@@ -179,10 +170,15 @@ func (v *ListVersions) writeEntries(x *xmlio.Writer) {
 		x.Close(element)
 	}
 	for i := range entries {
-		if entries[i].CommonPrefix {
-			x.Open("CommonPrefixes")
-			x.Key("Prefix", entries[i].Key, v.EncodeKeys)
-			x.Close("CommonPrefixes")
-		}
+		writeCommonPrefix(x, entries[i].CommonPrefix, entries[i].Key, v.EncodeKeys)
+	}
+}
+
+// writeCommonPrefix writes a CommonPrefixes element if isPrefix is set.
+func writeCommonPrefix(x *xmlio.Writer, isPrefix bool, prefix string, encodeKeys bool) {
+	if isPrefix {
+		x.Open("CommonPrefixes")
+		x.Key("Prefix", prefix, encodeKeys)
+		x.Close("CommonPrefixes")
 	}
 }

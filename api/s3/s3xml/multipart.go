@@ -217,10 +217,6 @@ func (u *ListUploads) writeEntries(x *xmlio.Writer) {
 		x.Close("Upload")
 	}
 	for i := range entries {
-		if entries[i].CommonPrefix {
-			x.Open("CommonPrefixes")
-			x.Key("Prefix", entries[i].Key, u.EncodeKeys)
-			x.Close("CommonPrefixes")
-		}
+		writeCommonPrefix(x, entries[i].CommonPrefix, entries[i].Key, u.EncodeKeys)
 	}
 }
