@@ -4,28 +4,13 @@ import (
 	"context"
 	"encoding/base64"
 	"net/http"
-	"net/url"
 	"time"
 
 	"holdfast/api/auditing"
 	"holdfast/cluster/operations"
 	"holdfast/identity/access"
-	"holdfast/identity/sigv4"
+	"holdfast/identity/policy"
 )
-
-// Accounts manages accounts. It is implemented by *access.Store.
-type Accounts interface {
-	Accounts(ctx context.Context) ([]access.Account, error)
-	FindAccount(ctx context.Context, name string) (access.Account, error)
-	CreateAccount(ctx context.Context, a access.AccountSpec) (access.Account, sigv4.Credentials, error)
-	UpdateAccount(ctx context.Context, name string, email *string, disabled *bool) error
-	DeleteAccount(ctx context.Context, name string) error
-	CreateKey(ctx context.Context, account, user string, spec *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
-	Export(ctx context.Context, recipientKey []byte) ([]byte, error)
-	// PrincipalName returns the ARN of the user or role with the given unique ID, and whether it
-	// exists.
-	PrincipalName(ctx context.Context, id string) (string, bool, error)
-}
 
 // Exported is the response to accounts/export.
 type Exported struct {
@@ -54,80 +39,100 @@ func toAccount(a access.Account) Account {
 	return Account{ID: a.ID, Canonical: a.Canonical, Name: a.Name, Email: a.Email, Created: a.Created, Disabled: a.Disabled}
 }
 
-// accountCalls returns the endpoints that manage accounts. The ownsBuckets callback reports whether
-// the account with the given canonical ID owns any buckets.
-func accountCalls(accounts Accounts, ownsBuckets func(ctx context.Context, account string) (bool, error)) map[string]call {
-	return map[string]call{
-		"GET accounts": {handle: func(ctx context.Context, _ url.Values) (any, error) {
-			list, err := accounts.Accounts(ctx)
-			out := make([]Account, 0, len(list))
-			for _, a := range list {
-				out = append(out, toAccount(a))
-			}
-			return map[string][]Account{"accounts": out}, err
-		}},
-		"POST accounts/create": withSecretResponse(mutatingCall([]string{"name", "email", "id"}, func(ctx context.Context, q url.Values) (any, error) {
-			a, key, err := accounts.CreateAccount(ctx, access.AccountSpec{Name: q.Get("name"), Email: q.Get("email"), ID: q.Get("id")})
-			auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
-			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
-		})),
-		// The export contains all current secret keys, so that another cluster can import them.
-		// This is the only endpoint that reveals existing secret keys. The other endpoints only let
-		// the root user create new keys.
-		"POST accounts/export": withSecretResponse(mutatingCall([]string{"to"}, func(ctx context.Context, q url.Values) (any, error) {
-			to, err := base64.RawURLEncoding.DecodeString(q.Get("to"))
-			if err != nil {
-				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "argument \"to\" must be a public key in unpadded base64url"}
-			}
-			sealed, err := accounts.Export(ctx, to)
-			return Exported{sealed}, err
-		})),
-		// This endpoint creates an additional root key for an account that has lost its
-		// credentials.
-		"POST accounts/key": withSecretResponse(mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
-			a, err := accounts.FindAccount(ctx, q.Get("name"))
-			if err != nil {
-				return nil, err
-			}
-			_, key, err := accounts.CreateKey(ctx, a.ID, "", nil, time.Time{})
-			auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
-			return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
-		})),
-		"POST accounts/set": mutatingCall([]string{"name", "email", "disabled"}, func(ctx context.Context, q url.Values) (any, error) {
-			var email *string
-			var disabled *bool
-			if q.Has("email") {
-				text := q.Get("email")
-				email = &text
-			}
-			if q.Has("disabled") {
-				off, err := boolParam(q, "disabled")
-				if err != nil {
-					return nil, err
-				}
-				disabled = &off
-			}
-			if err := accounts.UpdateAccount(ctx, q.Get("name"), email, disabled); err != nil {
-				return nil, err
-			}
-			a, err := accounts.FindAccount(ctx, q.Get("name"))
-			return toAccount(a), err
-		}),
-		"POST accounts/delete": mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
-			a, err := accounts.FindAccount(ctx, q.Get("name"))
-			if err != nil {
-				return nil, err
-			}
-			if has, err := ownsBuckets(ctx, a.Canonical); err != nil || has {
-				if err == nil {
-					err = &operations.RejectedError{Code: access.CodeDeleteConflict, Reason: "The account still owns buckets."}
-				}
-				return nil, err
-			}
-			return toAccount(a), accounts.DeleteAccount(ctx, a.ID)
-		}),
-	}
+// AccountList is the response of ListAccounts.
+type AccountList struct {
+	Accounts []Account `json:"accounts"`
 }
+
+// NameRef identifies an account, a bucket or a master key.
+type NameRef struct {
+	Name string `query:"name"`
+}
+
+// AccountSpec is the request of CreateAccount.
+type AccountSpec struct {
+	Name  string `query:"name"`
+	Email string `query:"email"`
+	ID    string `query:"id"`
+}
+
+// AccountUpdate is the request of UpdateAccount. Nil fields are not changed.
+type AccountUpdate struct {
+	Name     string  `query:"name"`
+	Email    *string `query:"email"`
+	Disabled *bool   `query:"disabled"`
+}
+
+// ExportRecipient is the request of ExportAccounts.
+type ExportRecipient struct {
+	PublicKey string `query:"to"` // unpadded base64url
+}
+
+func accountRoutes() []*route {
+	return []*route{ListAccounts.route, CreateAccount.route, ExportAccounts.route, CreateRootKey.route, UpdateAccount.route, DeleteAccount.route}
+}
+
+// ListAccounts returns all accounts.
+var ListAccounts = declare("GET accounts", policy.AdminListAccounts, func(ctx context.Context, c *call, _ None) (AccountList, error) {
+	list, err := c.cfg.Accounts.Accounts(ctx)
+	out := make([]Account, 0, len(list))
+	for _, a := range list {
+		out = append(out, toAccount(a))
+	}
+	return AccountList{out}, err
+})
+
+// CreateAccount creates an account and a key for its root user.
+var CreateAccount = declare("POST accounts/create", policy.AdminManageAccounts, func(ctx context.Context, c *call, r AccountSpec) (NewAccount, error) {
+	a, key, err := c.cfg.Accounts.CreateAccount(ctx, access.AccountSpec{Name: r.Name, Email: r.Email, ID: r.ID})
+	auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
+	return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
+}, returnsSecret)
+
+// ExportAccounts returns the accounts, users and keys, sealed to another cluster's public key. It
+// is the only endpoint that reveals existing secret keys.
+var ExportAccounts = declare("POST accounts/export", policy.AdminExportIAM, func(ctx context.Context, c *call, r ExportRecipient) (Exported, error) {
+	to, err := base64.RawURLEncoding.DecodeString(r.PublicKey)
+	if err != nil {
+		return Exported{}, invalid(`argument "to" must be a public key in unpadded base64url`)
+	}
+	sealed, err := c.cfg.Accounts.Export(ctx, to)
+	return Exported{sealed}, err
+}, returnsSecret)
+
+// CreateRootKey creates another root key, for an account that has lost its credentials.
+var CreateRootKey = declare("POST accounts/key", policy.AdminManageAccounts, func(ctx context.Context, c *call, r NameRef) (NewAccount, error) {
+	a, err := c.cfg.Accounts.FindAccount(ctx, r.Name)
+	if err != nil {
+		return NewAccount{}, err
+	}
+	_, key, err := c.cfg.Accounts.CreateKey(ctx, a.ID, "", nil, time.Time{})
+	auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
+	return NewAccount{toAccount(a), key.AccessKey, key.SecretKey}, err
+}, returnsSecret)
+
+// UpdateAccount sets an account's e-mail address, or disables or enables the account.
+var UpdateAccount = declare("POST accounts/set", policy.AdminManageAccounts, func(ctx context.Context, c *call, r AccountUpdate) (Account, error) {
+	if err := c.cfg.Accounts.UpdateAccount(ctx, r.Name, r.Email, r.Disabled); err != nil {
+		return Account{}, err
+	}
+	a, err := c.cfg.Accounts.FindAccount(ctx, r.Name)
+	return toAccount(a), err
+})
+
+// DeleteAccount deletes an empty account.
+var DeleteAccount = declare("POST accounts/delete", policy.AdminManageAccounts, func(ctx context.Context, c *call, r NameRef) (Account, error) {
+	a, err := c.cfg.Accounts.FindAccount(ctx, r.Name)
+	if err != nil {
+		return Account{}, err
+	}
+	if has, err := c.cfg.Buckets.OwnsBuckets(ctx, a.Canonical); err != nil {
+		return Account{}, err
+	} else if has {
+		return Account{}, &operations.RejectedError{Code: access.CodeDeleteConflict, Reason: "The account still owns buckets."}
+	}
+	return toAccount(a), c.cfg.Accounts.DeleteAccount(ctx, a.ID)
+})
 
 // accessErrorResponse maps an access.Error to an HTTP status, error code and message.
 func accessErrorResponse(e *access.Error) (status int, code, message string) {

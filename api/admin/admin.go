@@ -6,14 +6,20 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
-	"maps"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
 	"holdfast/api/auditing"
 	"holdfast/api/intake"
 	"holdfast/api/permissions"
+	"holdfast/cluster/diagnostics"
+	"holdfast/cluster/operations"
+	"holdfast/cluster/revive"
+	"holdfast/exchange/importer"
+	"holdfast/exchange/targets"
+	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 )
@@ -37,6 +43,15 @@ const (
 	callTimeout = time.Minute
 )
 
+// Operator executes the cluster operations. It is implemented by *operations.Operator. Each part is
+// declared next to the endpoints that call it.
+type Operator interface {
+	StatusOperator
+	LayoutOperator
+	SchemeOperator
+	TaskOperator
+}
+
 // Config configures a Server.
 type Config struct {
 	// Credentials looks up the secret for an access key. Required.
@@ -53,20 +68,20 @@ type Config struct {
 	Operator Operator
 	// Revival recovers metadata groups that have lost their quorum. If nil, the recovery endpoints
 	// are disabled.
-	Revival Revival
+	Revival *revive.Reviver
 	// Backups starts metadata backups. If nil, the metadata/backup endpoint is disabled.
 	Backups Backups
 	// Lost finds unreadable object versions. If nil, the endpoints for lost versions are disabled.
 	Lost LostVersionFinder
 	// Activity reports client activity in the last hour. If nil, the activity endpoint is disabled.
-	Activity Activity
+	Activity *operations.Operator
 	// Diagnostics runs speed tests and collects support bundles. If nil, those endpoints are
 	// disabled.
-	Diagnostics Diagnostics
+	Diagnostics *diagnostics.Node
 	// Traces provides request traces from all nodes. If nil, the trace endpoints are disabled.
-	Traces Traces
+	Traces *operations.Operator
 	// Accounts manages the cluster's accounts. If nil, the endpoints for accounts are disabled.
-	Accounts Accounts
+	Accounts *access.Store
 	// Buckets gives access to the buckets of all accounts. It is required if Accounts is set. If
 	// nil, the endpoints for buckets are disabled.
 	Buckets Buckets
@@ -78,7 +93,7 @@ type Config struct {
 	// Simulator evaluates simulated requests, and Subjects looks up their callers. If either is
 	// nil, the policy/simulate endpoint is disabled.
 	Simulator permissions.Simulator
-	Subjects  Subjects
+	Subjects  *access.Store
 	// MasterKeys manages the keys of the built-in KMS. If nil, the endpoints for master keys are
 	// disabled.
 	MasterKeys MasterKeys
@@ -86,17 +101,17 @@ type Config struct {
 	Secrets Secrets
 	// Tokens verifies tokens issued by identity providers. If nil, the oidc/test endpoint is
 	// disabled.
-	Tokens Tokens
+	Tokens *access.Store
 	// Imports copies buckets from other stores. If nil, the endpoints for imports are disabled.
-	Imports Imports
+	Imports *importer.Importer
 	// Targets manages event targets. If nil, the endpoints for targets are disabled.
-	Targets Targets
+	Targets *targets.Targets
 	// Replication reports the progress of bucket replication. If nil, the corresponding endpoints
 	// are disabled.
 	Replication Replication
 	// Sources manages the clusters that may replicate to this cluster. It requires Buckets to be
 	// set. If nil, the replication/sources endpoints are disabled.
-	Sources Sources
+	Sources *access.Store
 	// IsSecure reports whether a request arrived over TLS. Requests that contain secrets must use
 	// TLS. By default, only the request's own connection is checked.
 	IsSecure func(*http.Request) bool
@@ -104,7 +119,7 @@ type Config struct {
 	// default is IsSecure.
 	CanSendSecrets func(*http.Request) bool
 	// AuditLogs searches the audit logs of all nodes. If nil, the audit endpoint is disabled.
-	AuditLogs Audit
+	AuditLogs *operations.Operator
 	// Audit is the node's audit log, or nil. If audit logging is required and the log cannot be
 	// written, mutating requests are rejected.
 	Audit *audit.Log
@@ -134,12 +149,43 @@ func (c *Config) validate() error {
 	return nil
 }
 
+// routes returns the routes that the configuration enables.
+func (c *Config) routes() []*route {
+	all := []*route{GetPermissions.route}
+	add := func(enabled bool, routes ...*route) {
+		if enabled {
+			all = append(all, routes...)
+		}
+	}
+	add(c.Operator != nil, slices.Concat(statusRoutes(), layoutRoutes(), schemeRoutes(), taskRoutes())...)
+	add(c.Revival != nil, revivalRoutes()...)
+	add(c.Backups != nil, StartBackup.route)
+	add(c.Lost != nil, lostRoutes()...)
+	add(c.Activity != nil, GetActivity.route)
+	add(c.Diagnostics != nil, diagnosticsRoutes()...)
+	add(c.AuditLogs != nil, SearchAudit.route)
+	add(c.Traces != nil, traceRoutes()...)
+	add(c.Growth != nil, GetUsageDays.route)
+	add(c.ListBucketUsers != nil, GetBucketAccess.route)
+	add(c.Simulator != nil && c.Subjects != nil, Simulate.route)
+	add(c.MasterKeys != nil, masterKeyRoutes()...)
+	add(c.Secrets != nil, secretRoutes()...)
+	add(c.Tokens != nil, TestToken.route)
+	add(c.Imports != nil, importRoutes()...)
+	add(c.Replication != nil, replicationRoutes()...)
+	add(c.Sources != nil, sourceRoutes()...)
+	add(c.Targets != nil, targetRoutes()...)
+	add(c.Accounts != nil, accountRoutes()...)
+	add(c.Buckets != nil, bucketRoutes()...)
+	return all
+}
+
 // Server is the http.Handler for the admin API.
 type Server struct {
 	cfg      Config
 	verifier *sigv4.Verifier
 	bodies   *intake.Intake
-	calls    map[string]call // keyed by method and path relative to Prefix
+	routes   map[string]*route // by name
 }
 
 // New returns a Server with the given configuration.
@@ -147,69 +193,11 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	s := &Server{cfg: cfg, calls: map[string]call{}}
+	s := &Server{cfg: cfg, routes: map[string]*route{}}
 	// Reserve three times the body's length, to hold both the raw body and its parsed form.
 	s.bodies = intake.New(intake.Config{TotalBytes: bodyMemory, MaxBodySize: maxBody, MemoryFor: func(n int64) int64 { return 3 * n }, MaxWait: bodyMemoryTimeout})
-	s.calls[permissionsRoute] = call{handle: s.callerPermissions}
-	if cfg.Operator != nil {
-		maps.Copy(s.calls, operatorCalls(cfg.Operator))
-	}
-	if cfg.Revival != nil {
-		maps.Copy(s.calls, revivalCalls(cfg.Revival))
-	}
-	if cfg.Backups != nil {
-		s.calls["POST metadata/backup"] = backupCall(cfg.Backups)
-	}
-	if cfg.Lost != nil {
-		maps.Copy(s.calls, lostVersionCalls(cfg.Lost))
-	}
-	if cfg.Activity != nil {
-		maps.Copy(s.calls, activityCalls(cfg.Activity))
-	}
-	if cfg.Diagnostics != nil {
-		maps.Copy(s.calls, diagnosticsCalls(cfg.Diagnostics))
-	}
-	if cfg.AuditLogs != nil {
-		maps.Copy(s.calls, auditCalls(cfg.AuditLogs))
-	}
-	if cfg.Traces != nil {
-		maps.Copy(s.calls, s.traceCalls())
-	}
-	if cfg.Growth != nil {
-		maps.Copy(s.calls, growthCalls(cfg.Growth))
-	}
-	if cfg.ListBucketUsers != nil {
-		maps.Copy(s.calls, bucketAccessCalls(cfg.ListBucketUsers))
-	}
-	if cfg.Simulator != nil && cfg.Subjects != nil {
-		maps.Copy(s.calls, simulationCalls(cfg.Simulator, cfg.Subjects))
-	}
-	if cfg.MasterKeys != nil {
-		maps.Copy(s.calls, masterKeyCalls(cfg.MasterKeys))
-	}
-	if cfg.Secrets != nil {
-		maps.Copy(s.calls, secretCalls(cfg.Secrets))
-	}
-	if cfg.Tokens != nil {
-		maps.Copy(s.calls, tokenCalls(cfg.Tokens))
-	}
-	if cfg.Imports != nil {
-		maps.Copy(s.calls, importCalls(cfg.Imports))
-	}
-	if cfg.Replication != nil {
-		s.calls["GET replication"], s.calls["GET replication/versions"] = replicationScansCall(cfg.Replication), replicationTallyCall(cfg.Replication)
-	}
-	if cfg.Sources != nil {
-		maps.Copy(s.calls, sourceCalls(cfg.Sources, cfg.Buckets.HeadBucket))
-	}
-	if cfg.Targets != nil {
-		maps.Copy(s.calls, targetCalls(cfg.Targets))
-	}
-	if cfg.Accounts != nil {
-		maps.Copy(s.calls, accountCalls(cfg.Accounts, cfg.Buckets.OwnsBuckets))
-	}
-	if cfg.Buckets != nil {
-		maps.Copy(s.calls, bucketCalls(cfg.Buckets, cfg.Accounts))
+	for _, r := range cfg.routes() {
+		s.routes[r.name] = r
 	}
 	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now})
 	return s, nil
@@ -217,42 +205,37 @@ func New(cfg Config) (*Server, error) {
 
 // ServeHTTP authenticates and authorizes the request, and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	route := strings.TrimPrefix(r.URL.Path, Prefix)
-	read := s.calls[r.Method+" "+route].parseBody
+	path, method := strings.TrimPrefix(r.URL.Path, Prefix), r.Method
+	if method == http.MethodHead {
+		method = http.MethodGet
+	}
 	identity, payload, err := s.verifier.Verify(r)
-	auditing.SetAdminCall(r, auditing.CallName("admin", route), identity, err == nil && s.gate().SignedByRoot(identity), s.cfg.Credentials)
+	c := &call{Server: s, writer: w, request: r, identity: identity, root: err == nil && s.gate().SignedByRoot(identity), route: s.routes[method+" "+path]}
+	auditing.SetAdminCall(r, auditing.CallName("admin", path), identity, c.root, s.cfg.Credentials)
 	var refused *sigv4.Error
 	switch {
 	case errors.As(err, &refused):
 		code, message := refused.CodeAndMessage()
 		writeError(w, http.StatusForbidden, code, message)
-		return
 	case err != nil:
 		s.cfg.Logger.ErrorContext(r.Context(), "cannot authenticate admin request", "error", err)
-		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "This node cannot check your credentials, because it is overloaded or cannot reach the other nodes. Try again, or use another node as the endpoint.")
-		return
+		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable",
+			"This node cannot check your credentials, because it is overloaded or cannot reach the other nodes. Try again, or use another node as the endpoint.")
 	case identity.Anonymous:
 		writeError(w, http.StatusForbidden, "AccessDenied", "Sign the request with the credentials of root or an administrator (SigV4, service s3).")
-		return
-	}
-	if r = s.authorize(w, r, route, identity); r == nil {
-		return
-	}
-	switch {
-	case read != nil:
-		if ctx, ok := s.readSecretBody(w, r, identity, payload, read); ok {
-			s.serve(w, r.WithContext(ctx), identity.AccessKey)
+	case !c.authorize():
+	case c.route != nil && c.route.parseBody != nil:
+		if c.readSecretBody(payload) {
+			c.serve(path)
 		}
-		return
 	case payload.DecodedLength != 0 || r.ContentLength != 0:
 		writeError(w, http.StatusBadRequest, "InvalidRequest", "This call does not accept a request body.")
-		return
 	case len(r.URL.RawQuery) > maxQuery:
 		writeError(w, http.StatusBadRequest, "InvalidRequest", "The query string is too long.")
-		return
+	default:
+		r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+		c.serve(path)
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
-	s.serve(w, r, identity.AccessKey)
 }
 
 func writeError(w http.ResponseWriter, status int, code, message string) {

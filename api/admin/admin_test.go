@@ -156,7 +156,7 @@ const rootSecret = "secret-of-root"
 func TestUnauthenticatedCallsAreRejected(t *testing.T) {
 	f := newServer(t)
 	for _, secret := range []string{"", "wrong"} {
-		for name := range f.calls {
+		for name := range f.routes {
 			method, what, _ := strings.Cut(name, " ")
 			if code, body := f.request(t, method, Prefix+what, secret, ""); code != 403 {
 				t.Errorf("secret %q: %s: %d %s", secret, name, code, body)
@@ -176,9 +176,9 @@ func TestUnauthenticatedCallsAreRejected(t *testing.T) {
 func TestNonOperatorGetsAccessDenied(t *testing.T) {
 	f := newServer(t)
 	f.cfg.IsOperator = func(string) bool { return false }
-	delete(f.calls, permissionsRoute)
-	f.calls["GET undeclared"] = f.calls["GET status"]
-	for name := range f.calls {
+	delete(f.routes, GetPermissions.name)
+	f.routes["GET undeclared"] = &route{name: "GET undeclared", handle: GetStatus.handle}
+	for name := range f.routes {
 		method, what, _ := strings.Cut(name, " ")
 		if code, body := f.request(t, method, Prefix+what, rootSecret, ""); code != 403 || !strings.Contains(body, "requires the server's root credentials") {
 			t.Errorf("%s: %d %s", name, code, body)

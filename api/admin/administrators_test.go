@@ -32,7 +32,7 @@ func TestOnlyRootSeesBucketPolicyStatements(t *testing.T) {
 func TestOnlyRootWeakensTheScheme(t *testing.T) {
 	f := newServer(t)
 	set := func() error {
-		_, err := f.calls["POST scheme/set"].handle(t.Context(), url.Values{"scheme": {"2+1"}, "allow_weaker": {"true"}})
+		_, err := SetScheme.handle(t.Context(), &call{Server: f.Server}, url.Values{"scheme": {"2+1"}, "allow_weaker": {"true"}})
 		return err
 	}
 	// The CLI's --yes sends allow_weaker for every scheme.

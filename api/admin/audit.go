@@ -2,17 +2,13 @@ package admin
 
 import (
 	"context"
-	"net/url"
+	"time"
 
 	"holdfast/cluster/operations"
+	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 )
-
-// Audit searches the audit logs of all nodes. It is implemented by *operations.Operator.
-type Audit interface {
-	Audit(ctx context.Context, f audit.Filter) (operations.AuditPage, error)
-}
 
 // createdKeyID returns the access key ID of a newly created key. It returns "" if err is not nil or
 // no key was created.
@@ -23,37 +19,41 @@ func createdKeyID(key sigv4.Credentials, err error) string {
 	return key.AccessKey
 }
 
-func auditCalls(a Audit) map[string]call {
-	return map[string]call{
-		"GET audit": {params: []string{"bucket", "key", "whole", "user", "operation", "since", "until", "changes", "limit", "status", "request_id"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			f := audit.Filter{Bucket: q.Get("bucket"), Key: q.Get("key"), User: q.Get("user"), Operation: q.Get("operation"), RequestID: q.Get("request_id")}
-			var err error
-			if text := q.Get("status"); text != "" {
-				if f.Status, err = audit.ParseStatus(text); err != nil {
-					return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: err.Error()}
-				}
-			}
-			if f.Whole, err = boolParam(q, "whole"); err != nil {
-				return nil, err
-			}
-			if f.Changes, err = boolParam(q, "changes"); err != nil {
-				return nil, err
-			}
-			if q.Get("limit") != "" {
-				n, err := nonNegativeParam(q, "limit")
-				if err != nil {
-					return nil, err
-				}
-				f.Limit = int(min(n, audit.MaxResults))
-			}
-			if err := parseTimeRange(q, &f.Since, &f.Until); err != nil {
-				return nil, err
-			}
-			page, err := a.Audit(ctx, f)
-			if err == nil && !callerFromContext(ctx).root {
-				err = redactAuditLines(page.Lines)
-			}
-			return page, err
-		}},
-	}
+// TimeRange selects entries by time. A zero time means no limit.
+type TimeRange struct {
+	Since time.Time `query:"since,blank"`
+	Until time.Time `query:"until,blank"`
 }
+
+// AuditSearch is the request of SearchAudit. See audit.Filter for the meaning of the fields.
+type AuditSearch struct {
+	Bucket    string `query:"bucket"`
+	Key       string `query:"key"`
+	Whole     bool   `query:"whole"`
+	User      string `query:"user"`
+	Operation string `query:"operation"`
+	Changes   bool   `query:"changes"`
+	Limit     int64  `query:"limit,blank"`
+	Status    string `query:"status"`
+	RequestID string `query:"request_id"`
+	TimeRange
+}
+
+// SearchAudit returns the newest matching entries from the audit logs of all nodes.
+var SearchAudit = declare("GET audit", policy.AdminSearchAudit, func(ctx context.Context, c *call, r AuditSearch) (operations.AuditPage, error) {
+	f := audit.Filter{
+		Bucket: r.Bucket, Key: r.Key, Whole: r.Whole, User: r.User, Operation: r.Operation, RequestID: r.RequestID,
+		Since: r.Since, Until: r.Until, Changes: r.Changes, Limit: int(min(r.Limit, audit.MaxResults)),
+	}
+	var err error
+	if r.Status != "" {
+		if f.Status, err = audit.ParseStatus(r.Status); err != nil {
+			return operations.AuditPage{}, invalid("%s", err)
+		}
+	}
+	page, err := c.cfg.AuditLogs.Audit(ctx, f)
+	if err == nil && !c.root {
+		err = redactAuditLines(page.Lines)
+	}
+	return page, err
+})

@@ -2,10 +2,10 @@ package admin
 
 import (
 	"context"
-	"net/url"
 	"time"
 
 	"holdfast/api/permissions"
+	"holdfast/identity/policy"
 	"holdfast/object"
 )
 
@@ -54,57 +54,57 @@ func newBucketUsage(name string, u object.Usage) BucketUsage {
 // bucketPageSize is the maximum number of buckets in one response.
 const bucketPageSize = 1000
 
-func bucketAccessCalls(listUsers func(ctx context.Context, bucket string) (permissions.BucketUsers, error)) map[string]call {
-	return map[string]call{
-		"GET buckets/access": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			users, err := listUsers(ctx, q.Get("name"))
-			if !callerFromContext(ctx).root {
-				redactBucketUsers(&users)
-			}
-			return users, err
-		}},
-	}
+// BucketRange selects one page of buckets.
+type BucketRange struct {
+	Prefix string `query:"prefix"`
+	After  string `query:"after"`
 }
 
-func bucketCalls(buckets Buckets, accounts Accounts) map[string]call {
-	usage := func(ctx context.Context, name string) (BucketUsage, error) {
-		u, err := buckets.Usage(ctx, name)
-		return newBucketUsage(name, u), err
-	}
-	return map[string]call{
-		"GET buckets": {params: []string{"prefix", "after"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			list, more, err := buckets.ListBuckets(ctx, q.Get("prefix"), q.Get("after"), bucketPageSize)
-			page := BucketPage{Buckets: make([]Bucket, 0, len(list))}
-			for i := range list {
-				page.Buckets = append(page.Buckets, Bucket{list[i].Name, list[i].Owner, list[i].Created})
-			}
-			if more && len(list) > 0 {
-				page.After = list[len(list)-1].Name
-			}
-			return page, err
-		}},
-		"GET usage": {params: []string{"prefix", "after", "users"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			users, err := boolParam(q, "users")
-			if err != nil {
-				return nil, err
-			}
-			if !users {
-				return listUsage(ctx, buckets, nil, q.Get("prefix"), q.Get("after"))
-			}
-			return listUsage(ctx, buckets, accounts, q.Get("prefix"), q.Get("after"))
-		}},
-		"GET buckets/usage": {params: []string{"name"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			return usage(ctx, q.Get("name"))
-		}},
-		"POST buckets/quota": mutatingCall([]string{"name", "bytes"}, func(ctx context.Context, q url.Values) (any, error) {
-			n, err := nonNegativeParam(q, "bytes")
-			if err != nil {
-				return nil, err
-			}
-			if err := buckets.SetQuota(ctx, q.Get("name"), n); err != nil {
-				return nil, err
-			}
-			return usage(ctx, q.Get("name"))
-		}),
-	}
+// Quota is the request of SetQuota.
+type Quota struct {
+	Name  string `query:"name"`
+	Bytes int64  `query:"bytes,required"`
 }
+
+func bucketRoutes() []*route {
+	return []*route{ListBuckets.route, GetBucketUsage.route, SetQuota.route, ListUsage.route}
+}
+
+// ListBuckets returns one page of the buckets of all accounts.
+var ListBuckets = declare("GET buckets", policy.AdminDataUsageInfo, func(ctx context.Context, c *call, r BucketRange) (BucketPage, error) {
+	list, more, err := c.cfg.Buckets.ListBuckets(ctx, r.Prefix, r.After, bucketPageSize)
+	page := BucketPage{Buckets: make([]Bucket, 0, len(list))}
+	for i := range list {
+		page.Buckets = append(page.Buckets, Bucket{list[i].Name, list[i].Owner, list[i].Created})
+	}
+	if more && len(list) > 0 {
+		page.After = list[len(list)-1].Name
+	}
+	return page, err
+})
+
+// GetBucketUsage returns a bucket's object counts, size and quota.
+var GetBucketUsage = declare("GET buckets/usage", policy.AdminDataUsageInfo, bucketUsage)
+
+func bucketUsage(ctx context.Context, c *call, r NameRef) (BucketUsage, error) {
+	u, err := c.cfg.Buckets.Usage(ctx, r.Name)
+	return newBucketUsage(r.Name, u), err
+}
+
+// SetQuota limits the size of a bucket. 0 removes the quota.
+var SetQuota = declare("POST buckets/quota", policy.AdminSetBucketQuota, func(ctx context.Context, c *call, r Quota) (BucketUsage, error) {
+	if err := c.cfg.Buckets.SetQuota(ctx, r.Name, r.Bytes); err != nil {
+		return BucketUsage{}, err
+	}
+	return bucketUsage(ctx, c, NameRef{r.Name})
+})
+
+// GetBucketAccess returns the users and roles that can access a bucket.
+var GetBucketAccess = declare("GET buckets/access", policy.AdminSimulatePolicy,
+	func(ctx context.Context, c *call, r NameRef) (permissions.BucketUsers, error) {
+		users, err := c.cfg.ListBucketUsers(ctx, r.Name)
+		if !c.root {
+			redactBucketUsers(&users)
+		}
+		return users, err
+	})

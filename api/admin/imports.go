@@ -4,27 +4,10 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/url"
-	"strings"
 
 	"holdfast/exchange/importer"
+	"holdfast/identity/policy"
 )
-
-// Imports copies buckets from other stores. It is implemented by *importer.Importer.
-type Imports interface {
-	AddSource(ctx context.Context, s importer.Source, secretKey string) (*importer.Source, error)
-	Sources(ctx context.Context) ([]importer.Source, error)
-	Plan(ctx context.Context, source string, buckets []string) ([]importer.PlannedBucket, error)
-	Start(ctx context.Context, source string, buckets []string, concurrency int, bytesPerSecond int64) (*importer.Job, error)
-	Stop(ctx context.Context, source string) (*importer.Job, error)
-	Verify(ctx context.Context, source string) (*importer.Job, error)
-	Skip(ctx context.Context, source string, buckets []string) (*importer.Job, error)
-	Switch(ctx context.Context, source string, force, compare bool) (*importer.Job, error)
-	Finish(ctx context.Context, source string, abandon bool) error
-	ImportUsers(ctx context.Context, source, root string) (*importer.ImportedUsers, error)
-	PlanUsers(ctx context.Context, source, root string) (*importer.ImportedUsers, error)
-	Status(ctx context.Context, source string) ([]importer.Status, error)
-}
 
 // SourceKeys is the request body of imports/sources/add.
 type SourceKeys struct {
@@ -33,87 +16,128 @@ type SourceKeys struct {
 	CA        string `json:"ca,omitempty"` // PEM-encoded certificates
 }
 
-func parseSourceKeys(text []byte) (any, error) {
-	var k SourceKeys
-	if json.Unmarshal(text, &k) != nil || k.AccessKey == "" || k.SecretKey == "" {
-		return nil, errors.New("invalid request body: want JSON with access_key and secret_key")
+func (k *SourceKeys) formatBody() ([]byte, error) { return json.Marshal(k) }
+
+func (k *SourceKeys) parseBody(text []byte) error {
+	if json.Unmarshal(text, k) != nil || k.AccessKey == "" || k.SecretKey == "" {
+		return errors.New("invalid request body: want JSON with access_key and secret_key")
 	}
-	return k, nil
+	return nil
 }
 
-func importCalls(imports Imports) map[string]call {
-	add := mutatingCall([]string{"source", "url", "region"}, func(ctx context.Context, q url.Values) (any, error) {
-		k, _ := ctx.Value(bodyKey{}).(SourceKeys)
-		return imports.AddSource(ctx, importer.Source{Name: q.Get("source"), URL: q.Get("url"), Region: q.Get("region"), CA: k.CA, AccessKey: k.AccessKey}, k.SecretKey)
+// ImportSource is the request of AddImportSource.
+type ImportSource struct {
+	Source string `query:"source"`
+	URL    string `query:"url"`
+	Region string `query:"region"`
+	SourceKeys
+}
+
+// SourceRef identifies the source of an import or of replication.
+type SourceRef struct {
+	Source string `query:"source"`
+}
+
+// SourceBuckets selects buckets of a source. An empty list selects all of them.
+type SourceBuckets struct {
+	Source  string   `query:"source"`
+	Buckets []string `query:"buckets"`
+}
+
+// ImportOptions is the request of StartImport.
+type ImportOptions struct {
+	SourceBuckets
+	Parallel       int64 `query:"parallel"`
+	BytesPerSecond int64 `query:"bytes_per_second"`
+}
+
+// SourceUsers selects the users of a source.
+type SourceUsers struct {
+	Source string `query:"source"`
+	Root   string `query:"root"` // the source's root user, whose service accounts are also copied
+}
+
+// ImportSwitch is the request of SwitchImport.
+type ImportSwitch struct {
+	Source  string `query:"source"`
+	Force   bool   `query:"force"`
+	Compare bool   `query:"compare"`
+}
+
+// ImportEnd is the request of FinishImport.
+type ImportEnd struct {
+	Source  string `query:"source"`
+	Abandon bool   `query:"abandon"`
+}
+
+func importRoutes() []*route {
+	return []*route{
+		ListImports.route, AddImportSource.route, ListImportSources.route, PlanImport.route, PlanUserImport.route, ImportUsers.route,
+		StartImport.route, StopImport.route, SkipImport.route, VerifyImport.route, SwitchImport.route, FinishImport.route,
+	}
+}
+
+// ListImports returns the progress of all imports, or of the import from one source.
+var ListImports = declare("GET imports", policy.AdminImportInfo, func(ctx context.Context, c *call, r SourceRef) ([]importer.Status, error) {
+	return c.cfg.Imports.Status(ctx, r.Source)
+})
+
+// AddImportSource saves a store to import from. The body holds its credentials.
+var AddImportSource = declare("POST imports/sources/add", policy.AdminImportBuckets,
+	func(ctx context.Context, c *call, r ImportSource) (*importer.Source, error) {
+		return c.cfg.Imports.AddSource(ctx, importer.Source{Name: r.Source, URL: r.URL, Region: r.Region, CA: r.CA, AccessKey: r.AccessKey}, r.SecretKey)
 	})
-	add.parseBody = parseSourceKeys
-	return map[string]call{
-		"POST imports/sources/add": add,
-		"GET imports/sources":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return imports.Sources(ctx) }},
-		"GET imports/plan": {params: []string{"source", "buckets"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			return imports.Plan(ctx, q.Get("source"), bucketsParam(q))
-		}},
-		"GET imports/plan/users": {params: []string{"source", "root"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			return imports.PlanUsers(ctx, q.Get("source"), q.Get("root"))
-		}},
-		"GET imports": {params: []string{"source"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			return imports.Status(ctx, q.Get("source"))
-		}},
-		"POST imports/start": mutatingCall([]string{"source", "buckets", "parallel", "bytes_per_second"}, func(ctx context.Context, q url.Values) (any, error) {
-			parallel, err := optionalIntParam(q, "parallel")
-			if err != nil {
-				return nil, err
-			}
-			rate, err := optionalIntParam(q, "bytes_per_second")
-			if err != nil {
-				return nil, err
-			}
-			return imports.Start(ctx, q.Get("source"), bucketsParam(q), int(min(parallel, 1<<20)), rate)
-		}),
-		"POST imports/stop": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
-			return imports.Stop(ctx, q.Get("source"))
-		}),
-		"POST imports/skip": mutatingCall([]string{"source", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
-			return imports.Skip(ctx, q.Get("source"), bucketsParam(q))
-		}),
-		"POST imports/users": mutatingCall([]string{"source", "root"}, func(ctx context.Context, q url.Values) (any, error) {
-			return imports.ImportUsers(ctx, q.Get("source"), q.Get("root"))
-		}),
-		"POST imports/verify": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
-			return imports.Verify(ctx, q.Get("source"))
-		}),
-		"POST imports/switch": mutatingCall([]string{"source", "force", "compare"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolParam(q, "force")
-			if err != nil {
-				return nil, err
-			}
-			compare, err := boolParam(q, "compare")
-			if err != nil {
-				return nil, err
-			}
-			return imports.Switch(ctx, q.Get("source"), force, compare)
-		}),
-		"POST imports/finish": mutatingCall([]string{"source", "abandon"}, func(ctx context.Context, q url.Values) (any, error) {
-			abandon, err := boolParam(q, "abandon")
-			if err != nil {
-				return nil, err
-			}
-			return map[string]bool{"finished": true}, imports.Finish(ctx, q.Get("source"), abandon)
-		}),
-	}
-}
 
-// bucketsParam returns the bucket names in the "buckets" parameter. An empty result means all
-// buckets.
-func bucketsParam(q url.Values) []string {
-	return strings.FieldsFunc(q.Get("buckets"), func(r rune) bool { return r == ',' })
-}
+// ListImportSources returns the stores to import from.
+var ListImportSources = declare("GET imports/sources", policy.AdminImportBuckets, func(ctx context.Context, c *call, _ None) ([]importer.Source, error) {
+	return c.cfg.Imports.Sources(ctx)
+})
 
-// optionalIntParam parses a non-negative integer parameter. It returns 0 if the parameter is
-// absent.
-func optionalIntParam(q url.Values, name string) (int64, error) {
-	if !q.Has(name) {
-		return 0, nil
-	}
-	return nonNegativeParam(q, name)
-}
+// PlanImport returns what an import would copy. It reads from the source with the stored
+// credentials.
+var PlanImport = declare("GET imports/plan", policy.AdminImportBuckets,
+	func(ctx context.Context, c *call, r SourceBuckets) ([]importer.PlannedBucket, error) {
+		return c.cfg.Imports.Plan(ctx, r.Source, r.Buckets)
+	}, slow)
+
+// PlanUserImport returns what importing the users would change, or null if the source is not MinIO.
+var PlanUserImport = declare("GET imports/plan/users", policy.AdminImportIAM,
+	func(ctx context.Context, c *call, r SourceUsers) (*importer.ImportedUsers, error) {
+		return c.cfg.Imports.PlanUsers(ctx, r.Source, r.Root)
+	}, slow, nullable)
+
+// ImportUsers copies the users, groups, policies and access keys of a source.
+var ImportUsers = declare("POST imports/users", policy.AdminImportIAM, func(ctx context.Context, c *call, r SourceUsers) (*importer.ImportedUsers, error) {
+	return c.cfg.Imports.ImportUsers(ctx, r.Source, r.Root)
+})
+
+// StartImport starts or resumes an import, which writes objects and bucket policies with root's
+// permissions.
+var StartImport = declare("POST imports/start", policy.AdminImportBuckets, func(ctx context.Context, c *call, r ImportOptions) (*importer.Job, error) {
+	return c.cfg.Imports.Start(ctx, r.Source, r.Buckets, int(min(r.Parallel, 1<<20)), r.BytesPerSecond)
+})
+
+// StopImport pauses an import.
+var StopImport = declare("POST imports/stop", policy.AdminImportBuckets, func(ctx context.Context, c *call, r SourceRef) (*importer.Job, error) {
+	return c.cfg.Imports.Stop(ctx, r.Source)
+})
+
+// SkipImport excludes buckets from an import.
+var SkipImport = declare("POST imports/skip", policy.AdminImportBuckets, func(ctx context.Context, c *call, r SourceBuckets) (*importer.Job, error) {
+	return c.cfg.Imports.Skip(ctx, r.Source, r.Buckets)
+})
+
+// VerifyImport starts to compare the imported buckets with the source.
+var VerifyImport = declare("POST imports/verify", policy.AdminImportBuckets, func(ctx context.Context, c *call, r SourceRef) (*importer.Job, error) {
+	return c.cfg.Imports.Verify(ctx, r.Source)
+})
+
+// SwitchImport starts the final pass, after which the buckets are writable.
+var SwitchImport = declare("POST imports/switch", policy.AdminImportBuckets, func(ctx context.Context, c *call, r ImportSwitch) (*importer.Job, error) {
+	return c.cfg.Imports.Switch(ctx, r.Source, r.Force, r.Compare)
+})
+
+// FinishImport removes an import and its source.
+var FinishImport = declare("POST imports/finish", policy.AdminImportBuckets, func(ctx context.Context, c *call, r ImportEnd) (map[string]bool, error) {
+	return map[string]bool{"finished": true}, c.cfg.Imports.Finish(ctx, r.Source, r.Abandon)
+})

@@ -4,9 +4,8 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
-	"net/url"
 
-	"holdfast/cluster/operations"
+	"holdfast/identity/policy"
 	"holdfast/object"
 )
 
@@ -28,31 +27,47 @@ type LostPage struct {
 	After    string               `json:"after,omitempty"`
 }
 
-func lostVersionCalls(finder LostVersionFinder) map[string]call {
-	scan := func(ctx context.Context, q url.Values) (any, error) {
-		var from *object.LostCursor
-		if text := q.Get("after"); text != "" {
-			raw, err := base64.RawURLEncoding.DecodeString(text)
-			if err != nil || json.Unmarshal(raw, &from) != nil {
-				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "argument \"after\" must be the cursor returned with the previous page"}
-			}
+// LostScan is the request of ListLost.
+type LostScan struct {
+	Bucket string `query:"bucket"` // the default is all buckets
+	After  string `query:"after"`
+}
+
+// LostMarking is the request of MarkLost.
+type LostMarking struct {
+	LostScan
+	Cluster string `query:"cluster"` // the cluster's ID, as confirmation
+}
+
+func lostRoutes() []*route { return []*route{ListLost.route, MarkLost.route} }
+
+// ListLost scans one page of object versions for unreadable ones.
+var ListLost = declare("GET lost", policy.AdminListLostObjects, func(ctx context.Context, c *call, r LostScan) (*LostPage, error) {
+	return scanLost(ctx, c, LostMarking{LostScan: r})
+})
+
+// MarkLost scans one page of object versions, and marks the unrecoverable ones as lost.
+var MarkLost = declare("POST lost/give-up", policy.AdminAcceptDataLoss, scanLost)
+
+func scanLost(ctx context.Context, c *call, r LostMarking) (*LostPage, error) {
+	var from *object.LostCursor
+	if r.After != "" {
+		raw, err := base64.RawURLEncoding.DecodeString(r.After)
+		if err != nil || json.Unmarshal(raw, &from) != nil {
+			return nil, invalid(`argument "after" must be the cursor returned with the previous page`)
 		}
-		found, err := finder.FindLostVersions(ctx, q.Get("bucket"), from, q.Get("cluster"))
+	}
+	found, err := c.cfg.Lost.FindLostVersions(ctx, r.Bucket, from, r.Cluster)
+	if err != nil {
+		return nil, err
+	}
+	page := &LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned}
+	if found.Next != nil {
+		raw, err := json.Marshal(found.Next)
 		if err != nil {
 			return nil, err
 		}
-		page := LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned}
-		if found.Next != nil {
-			raw, err := json.Marshal(found.Next)
-			if err != nil {
-				return nil, err
-			}
-			page.After = base64.RawURLEncoding.EncodeToString(raw)
-		}
-		return page, nil
+		page.After = base64.RawURLEncoding.EncodeToString(raw)
 	}
-	return map[string]call{
-		"GET lost":          {params: []string{"bucket", "after"}, handle: scan},
-		"POST lost/give-up": mutatingCall([]string{"bucket", "after", "cluster"}, scan),
-	}
+	return page, nil
 }

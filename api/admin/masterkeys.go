@@ -3,9 +3,9 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
 	"time"
 
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/seal/kms"
 )
@@ -30,38 +30,52 @@ type MasterKey struct {
 	Versions int       `json:"versions"`
 }
 
-func masterKeyCalls(keys MasterKeys) map[string]call {
-	list := func(ctx context.Context) ([]MasterKey, error) {
-		all, err := keys.List(ctx)
-		out := make([]MasterKey, 0, len(all))
-		for _, k := range all {
-			out = append(out, MasterKey(k))
+// MasterKeyList is the response of ListMasterKeys.
+type MasterKeyList struct {
+	MasterKeys []MasterKey `json:"master_keys"`
+}
+
+func masterKeyRoutes() []*route {
+	return []*route{ListMasterKeys.route, CreateMasterKey.route, RotateMasterKey.route, DisableMasterKey.route, EnableMasterKey.route}
+}
+
+// ListMasterKeys returns all master keys.
+var ListMasterKeys = declare("GET master-keys", policy.AdminKMSKeyStatus, listMasterKeys)
+
+// CreateMasterKey creates a master key.
+var CreateMasterKey = declare("POST master-keys/create", policy.AdminKMSCreateKey, changeMasterKey(MasterKeys.Create))
+
+// RotateMasterKey creates a new version of a master key.
+var RotateMasterKey = declare("POST master-keys/rotate", policy.AdminKMSRotateKey, changeMasterKey(MasterKeys.Rotate))
+
+// DisableMasterKey disables a master key.
+var DisableMasterKey = declare("POST master-keys/disable", policy.AdminKMSSetKeyStatus, changeMasterKey(MasterKeys.Disable))
+
+// EnableMasterKey enables a master key.
+var EnableMasterKey = declare("POST master-keys/enable", policy.AdminKMSSetKeyStatus, changeMasterKey(MasterKeys.Enable))
+
+func listMasterKeys(ctx context.Context, c *call, _ None) (MasterKeyList, error) {
+	all, err := c.cfg.MasterKeys.List(ctx)
+	out := make([]MasterKey, 0, len(all))
+	for _, k := range all {
+		out = append(out, MasterKey(k))
+	}
+	return MasterKeyList{out}, err
+}
+
+// changeMasterKey returns a handler that applies change to a key and responds with the key's new state.
+func changeMasterKey(change func(MasterKeys, context.Context, string) error) func(context.Context, *call, NameRef) (MasterKey, error) {
+	return func(ctx context.Context, c *call, r NameRef) (MasterKey, error) {
+		if err := change(c.cfg.MasterKeys, ctx, r.Name); err != nil {
+			return MasterKey{}, err
 		}
-		return out, err
-	}
-	do := func(f func(context.Context, string) error) call {
-		return mutatingCall([]string{"name"}, func(ctx context.Context, q url.Values) (any, error) {
-			if err := f(ctx, q.Get("name")); err != nil {
-				return nil, err
+		all, err := listMasterKeys(ctx, c, None{})
+		for _, k := range all.MasterKeys {
+			if k.Name == r.Name {
+				return k, nil
 			}
-			all, err := list(ctx)
-			for _, k := range all {
-				if k.Name == q.Get("name") {
-					return k, nil
-				}
-			}
-			return MasterKey{Name: q.Get("name")}, err
-		})
-	}
-	return map[string]call{
-		"GET master-keys": {handle: func(ctx context.Context, _ url.Values) (any, error) {
-			all, err := list(ctx)
-			return map[string][]MasterKey{"master_keys": all}, err
-		}},
-		"POST master-keys/create":  do(keys.Create),
-		"POST master-keys/rotate":  do(keys.Rotate),
-		"POST master-keys/disable": do(keys.Disable),
-		"POST master-keys/enable":  do(keys.Enable),
+		}
+		return MasterKey{Name: r.Name}, err
 	}
 }
 

@@ -3,36 +3,33 @@ package admin
 import (
 	"context"
 	"net/http"
-	"net/url"
+	"slices"
 	"strings"
 
 	"holdfast/cluster/revive"
+	"holdfast/identity/policy"
 )
 
-// Revival recovers metadata groups that have lost their quorum. It is implemented by
-// *revive.Reviver.
-type Revival interface {
-	FindLosses(ctx context.Context) (*revive.LossReport, error)
-	Revive(ctx context.Context, confirmationCode string) (*revive.LossReport, error)
+// Confirmation is the request of Revive.
+type Confirmation struct {
+	Code string `query:"code"` // from FindLosses
 }
 
-func revivalCalls(r Revival) map[string]call {
-	return map[string]call{
-		"GET " + metadataCall: {handle: func(ctx context.Context, _ url.Values) (any, error) { return r.FindLosses(ctx) }},
-		"POST " + reviveCall: mutatingCall([]string{"code"}, func(ctx context.Context, q url.Values) (any, error) {
-			return r.Revive(ctx, q.Get("code"))
-		}),
-	}
-}
+func revivalRoutes() []*route { return []*route{FindLosses.route, Revive.route} }
 
-const (
-	metadataCall = "metadata"
-	reviveCall   = "metadata/revive"
-)
+// FindLosses returns the metadata groups that have lost their quorum, and a confirmation code.
+var FindLosses = declare("GET metadata", policy.AdminReviveMetadata, func(ctx context.Context, c *call, _ None) (*revive.LossReport, error) {
+	return c.cfg.Revival.FindLosses(ctx)
+}, slow)
+
+// Revive recovers the metadata groups that have lost their quorum.
+var Revive = declare("POST metadata/revive", policy.AdminReviveMetadata, func(ctx context.Context, c *call, r Confirmation) (*revive.LossReport, error) {
+	return c.cfg.Revival.Revive(ctx, r.Code)
+})
 
 // IsRecoveryRequest reports whether r is addressed to an endpoint that works even while the
 // metadata is unavailable.
 func IsRecoveryRequest(r *http.Request) bool {
-	route := strings.TrimPrefix(r.URL.Path, Prefix)
-	return route == metadataCall || route == reviveCall
+	path := strings.TrimPrefix(r.URL.Path, Prefix)
+	return slices.ContainsFunc(revivalRoutes(), func(r *route) bool { return strings.HasSuffix(r.name, " "+path) })
 }

@@ -2,9 +2,9 @@ package admin
 
 import (
 	"context"
-	"net/url"
 
 	"holdfast/cluster/operations"
+	"holdfast/identity/policy"
 	"holdfast/internal/secret"
 )
 
@@ -16,34 +16,52 @@ type Secrets interface {
 	CancelSecretRotation(ctx context.Context, force bool) (operations.SecretStatus, error)
 }
 
-var _ Secrets = (*operations.Operator)(nil)
-
-func secretCalls(s Secrets) map[string]call {
-	rotate := mutatingCall(nil, func(ctx context.Context, _ url.Values) (any, error) {
-		next, _ := ctx.Value(bodyKey{}).(secret.Cluster) // set by readSecretBody
-		return s.RotateSecret(ctx, next)
-	})
-	rotate.parseBody = func(text []byte) (any, error) { return secret.Parse(string(text)) }
-	return map[string]call{
-		"GET secret":         {handle: func(ctx context.Context, _ url.Values) (any, error) { return s.SecretStatus(ctx) }},
-		"POST secret/rotate": rotate,
-		"POST secret/finish": mutatingCall([]string{"force", "end_sessions"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolParam(q, "force")
-			if err != nil {
-				return nil, err
-			}
-			end, err := boolParam(q, "end_sessions")
-			if err != nil {
-				return nil, err
-			}
-			return s.FinishSecretRotation(ctx, force, end)
-		}),
-		"POST secret/cancel": mutatingCall([]string{"force"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolParam(q, "force")
-			if err != nil {
-				return nil, err
-			}
-			return s.CancelSecretRotation(ctx, force)
-		}),
-	}
+// NewSecret is the request of RotateSecret.
+type NewSecret struct {
+	Text   string // the content of a secret file; set only by the client
+	parsed secret.Cluster
 }
+
+func (s *NewSecret) formatBody() ([]byte, error) { return []byte(s.Text), nil }
+
+func (s *NewSecret) parseBody(text []byte) (err error) {
+	s.parsed, err = secret.Parse(string(text))
+	return err
+}
+
+// RotationFinish is the request of FinishSecretRotation.
+type RotationFinish struct {
+	Force       bool `query:"force"`
+	EndSessions bool `query:"end_sessions"`
+}
+
+// RotationCancel is the request of CancelSecretRotation.
+type RotationCancel struct {
+	Force bool `query:"force"`
+}
+
+func secretRoutes() []*route {
+	return []*route{GetSecretStatus.route, RotateSecret.route, FinishSecretRotation.route, CancelSecretRotation.route}
+}
+
+// GetSecretStatus returns the fingerprint of the secret that each node has.
+var GetSecretStatus = declare("GET secret", policy.AdminRotateSecret, func(ctx context.Context, c *call, _ None) (operations.SecretStatus, error) {
+	return c.cfg.Secrets.SecretStatus(ctx)
+})
+
+// RotateSecret makes the cluster accept the secret in the body, in addition to the current one.
+var RotateSecret = declare("POST secret/rotate", policy.AdminRotateSecret, func(ctx context.Context, c *call, r NewSecret) (operations.SecretStatus, error) {
+	return c.cfg.Secrets.RotateSecret(ctx, r.parsed)
+})
+
+// FinishSecretRotation makes the cluster reject the old secret.
+var FinishSecretRotation = declare("POST secret/finish", policy.AdminRotateSecret,
+	func(ctx context.Context, c *call, r RotationFinish) (operations.SecretStatus, error) {
+		return c.cfg.Secrets.FinishSecretRotation(ctx, r.Force, r.EndSessions)
+	})
+
+// CancelSecretRotation makes the cluster reject the new secret.
+var CancelSecretRotation = declare("POST secret/cancel", policy.AdminRotateSecret,
+	func(ctx context.Context, c *call, r RotationCancel) (operations.SecretStatus, error) {
+		return c.cfg.Secrets.CancelSecretRotation(ctx, r.Force)
+	})

@@ -4,23 +4,13 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"net/url"
 	"strings"
 
 	"holdfast/api/auditing"
 	"holdfast/api/permissions"
-	"holdfast/cluster/operations"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 )
-
-// Subjects looks up the principals on whose behalf requests are simulated. It is implemented by
-// *access.Store.
-type Subjects interface {
-	FirstAccount() access.Account
-	FindAccount(ctx context.Context, name string) (access.Account, error)
-	FindSubject(ctx context.Context, account, name string) (*access.Subject, error)
-}
 
 // SimulationResult is the response to policy/simulate.
 type SimulationResult struct {
@@ -45,40 +35,46 @@ type Statement struct {
 	Document json.RawMessage `json:"document,omitempty"`
 }
 
-func simulationCalls(simulator permissions.Simulator, subjects Subjects) map[string]call {
-	return map[string]call{
-		"GET policy/simulate": {params: []string{"account", "user", "action", "resource", "context"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-			subject, err := findSubject(ctx, subjects, q)
-			if err != nil {
-				return nil, err
-			}
-			var given map[string][]string
-			if text := q.Get("context"); text != "" && json.Unmarshal([]byte(text), &given) != nil {
-				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: `context must be JSON such as {"aws:SourceIp":["10.0.0.1"]}`}
-			}
-			s := permissions.Simulation{Caller: &subject.Identity, Action: q.Get("action"), Resource: q.Get("resource"), Context: map[string][]string{}}
-			for key, values := range given {
-				s.Context[strings.ToLower(key)] = values
-			}
-			outcome, err := simulator.Simulate(ctx, &s)
-			if err != nil {
-				return nil, err
-			}
-			return newSimulationResult(subject, outcome, callerFromContext(ctx).root), nil
-		}},
-	}
+// Simulation is the request of Simulate.
+type Simulation struct {
+	Account  string `query:"account"` // the default is the first account
+	User     string `query:"user"`
+	Action   string `query:"action"`
+	Resource string `query:"resource"`
+	Context  string `query:"context"` // a JSON object that maps condition keys to lists of values
 }
 
-func findSubject(ctx context.Context, subjects Subjects, q url.Values) (subject *access.Subject, err error) {
-	if q.Get("user") == "" {
-		return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: `argument "user" is required`}
+// Simulate returns whether a request would be allowed, and the statement that decides.
+var Simulate = declare("GET policy/simulate", policy.AdminSimulatePolicy, func(ctx context.Context, c *call, r Simulation) (*SimulationResult, error) {
+	subject, err := findSubject(ctx, c.cfg.Subjects, r)
+	if err != nil {
+		return nil, err
+	}
+	var given map[string][]string
+	if r.Context != "" && json.Unmarshal([]byte(r.Context), &given) != nil {
+		return nil, invalid(`context must be JSON such as {"aws:SourceIp":["10.0.0.1"]}`)
+	}
+	s := permissions.Simulation{Caller: &subject.Identity, Action: r.Action, Resource: r.Resource, Context: map[string][]string{}}
+	for key, values := range given {
+		s.Context[strings.ToLower(key)] = values
+	}
+	outcome, err := c.cfg.Simulator.Simulate(ctx, &s)
+	if err != nil {
+		return nil, err
+	}
+	return newSimulationResult(subject, outcome, c.root), nil
+})
+
+func findSubject(ctx context.Context, subjects *access.Store, r Simulation) (subject *access.Subject, err error) {
+	if r.User == "" {
+		return nil, invalid(`argument "user" is required`)
 	}
 	account := subjects.FirstAccount()
-	if name := q.Get("account"); name != "" {
-		account, err = subjects.FindAccount(ctx, name)
+	if r.Account != "" {
+		account, err = subjects.FindAccount(ctx, r.Account)
 	}
 	if err == nil {
-		subject, err = subjects.FindSubject(ctx, account.ID, q.Get("user"))
+		subject, err = subjects.FindSubject(ctx, account.ID, r.User)
 	}
 	if err != nil { // the value may be a secret key that was mistaken for an access key
 		delete(auditing.EntryFromContext(ctx).Request, "user")

@@ -2,23 +2,12 @@ package admin
 
 import (
 	"context"
-	"net/url"
 
 	"holdfast/api/auditing"
 	"holdfast/identity/access"
-	"holdfast/identity/sigv4"
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
-	"holdfast/object"
 )
-
-// Sources manages the clusters that may replicate to local buckets. It is implemented by
-// *access.Store.
-type Sources interface {
-	Sources(ctx context.Context) ([]*access.Source, error)
-	RejectedSources(ctx context.Context) ([]access.RejectedSource, error)
-	AddSource(ctx context.Context, name string, owners map[string]string, liftLocks bool) (*access.Source, sigv4.Credentials, error)
-	RemoveSource(ctx context.Context, name string) error
-}
 
 // SourceList is the response to GET replication/sources.
 type SourceList struct {
@@ -35,43 +24,49 @@ type AddedSource struct {
 	SecretKey string `json:"secret_key,omitempty"`
 }
 
-func sourceCalls(sources Sources, headBucket func(ctx context.Context, bucket string) (object.BucketInfo, error)) map[string]call {
-	add := mutatingCall([]string{"source", "buckets", "lift_locks"}, func(ctx context.Context, q url.Values) (any, error) {
-		lift, err := boolParam(q, "lift_locks")
-		if err != nil {
-			return nil, err
-		}
+// SourceGrant is the request of AddSource.
+type SourceGrant struct {
+	Source    string   `query:"source"`
+	Buckets   []string `query:"buckets"`
+	LiftLocks bool     `query:"lift_locks"`
+}
+
+func sourceRoutes() []*route { return []*route{ListSources.route, AddSource.route, RemoveSource.route} }
+
+// ListSources returns the clusters that may replicate to this cluster.
+var ListSources = declare("GET replication/sources", policy.AdminReplicationInfo, func(ctx context.Context, c *call, _ None) (SourceList, error) {
+	list, err := c.cfg.Sources.Sources(ctx)
+	if err != nil {
+		return SourceList{}, err
+	}
+	refused, err := c.cfg.Sources.RejectedSources(ctx)
+	return SourceList{list, refused}, err
+})
+
+// AddSource allows a cluster to replicate to buckets, and returns the secret key of a new source.
+var AddSource = declare("POST replication/sources/add", policy.AdminSetReplicationSource,
+	func(ctx context.Context, c *call, r SourceGrant) (AddedSource, error) {
 		owners := map[string]string{}
-		for _, name := range bucketsParam(q) {
-			b, err := headBucket(ctx, name)
+		for _, name := range r.Buckets {
+			b, err := c.cfg.Buckets.HeadBucket(ctx, name)
 			if kind.Is(err, kind.NoSuchBucket) {
-				return nil, kind.New(kind.NoSuchBucket, "Bucket %q does not exist. Create it with versioning enabled first.", name)
+				err = kind.New(kind.NoSuchBucket, "Bucket %q does not exist. Create it with versioning enabled first.", name)
 			}
 			if err != nil {
-				return nil, err
+				return AddedSource{}, err
 			}
 			owners[name] = b.Owner
 		}
 		if len(owners) == 0 {
-			return nil, kind.New(kind.InvalidArgument, "Specify at least one bucket that the source may replicate to.")
+			return AddedSource{}, kind.New(kind.InvalidArgument, "Specify at least one bucket that the source may replicate to.")
 		}
-		one, key, err := sources.AddSource(ctx, q.Get("source"), owners, lift)
+		one, key, err := c.cfg.Sources.AddSource(ctx, r.Source, owners, r.LiftLocks)
 		auditing.EntryFromContext(ctx).NewAccessKey = createdKeyID(key, err)
 		return AddedSource{one, key.SecretKey}, err
+	}, returnsSecret)
+
+// RemoveSource deletes a source and its credentials.
+var RemoveSource = declare("POST replication/sources/remove", policy.AdminSetReplicationSource,
+	func(ctx context.Context, c *call, r SourceRef) (map[string]string, error) {
+		return map[string]string{"removed": r.Source}, c.cfg.Sources.RemoveSource(ctx, r.Source)
 	})
-	add.returnsSecret = true
-	return map[string]call{
-		"GET replication/sources": {handle: func(ctx context.Context, _ url.Values) (any, error) {
-			list, err := sources.Sources(ctx)
-			if err != nil {
-				return nil, err
-			}
-			refused, err := sources.RejectedSources(ctx)
-			return SourceList{list, refused}, err
-		}},
-		"POST replication/sources/add": add,
-		"POST replication/sources/remove": mutatingCall([]string{"source"}, func(ctx context.Context, q url.Values) (any, error) {
-			return map[string]string{"removed": q.Get("source")}, sources.RemoveSource(ctx, q.Get("source"))
-		}),
-	}
-}

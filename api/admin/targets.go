@@ -4,40 +4,17 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"net/url"
-	"strconv"
+	"math"
 
-	"holdfast/cluster/operations"
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
+	"holdfast/identity/policy"
 )
-
-// Targets manages event targets. It is implemented by *targets.Targets.
-type Targets interface {
-	Add(ctx context.Context, t targets.Target, c targets.Credentials) (*targets.Status, error)
-	Remove(ctx context.Context, name string, force bool) error
-	Allow(ctx context.Context, name, account string, buckets []string) (*targets.Status, error)
-	Deny(ctx context.Context, name, account string) (*targets.Status, error)
-	SendTestEvent(ctx context.Context, name string) error
-	Status(ctx context.Context) ([]targets.Status, error)
-}
 
 // Replication reports replication progress. It is implemented by *replicator.Scanner.
 type Replication interface {
 	Report(ctx context.Context) ([]replicator.Scan, error)
 	Tally(ctx context.Context, bucket, after string) (*replicator.Tally, error)
-}
-
-func replicationScansCall(r Replication) call {
-	return call{handle: func(ctx context.Context, _ url.Values) (any, error) { return r.Report(ctx) }}
-}
-
-// replicationTallyCall returns the endpoint that counts object versions by replication status. Each
-// request scans for a limited time and returns a cursor from which the next request can resume.
-func replicationTallyCall(r Replication) call {
-	return call{params: []string{"bucket", "after"}, handle: func(ctx context.Context, q url.Values) (any, error) {
-		return r.Tally(ctx, q.Get("bucket"), q.Get("after"))
-	}}
 }
 
 // TargetSecrets is the request body of targets/add. These values cannot be query parameters,
@@ -48,57 +25,110 @@ type TargetSecrets struct {
 	targets.Credentials
 }
 
-func parseTargetSecrets(text []byte) (any, error) {
-	var s TargetSecrets
-	if json.Unmarshal(text, &s) != nil || s.URL == "" {
-		return nil, errors.New("invalid request body: want JSON with a url and credentials")
+func (s *TargetSecrets) formatBody() ([]byte, error) { return json.Marshal(s) }
+
+func (s *TargetSecrets) parseBody(text []byte) error {
+	if json.Unmarshal(text, s) != nil || s.URL == "" {
+		return errors.New("invalid request body: want JSON with a url and credentials")
 	}
-	return s, nil
+	return nil
 }
 
-func targetCalls(t Targets) map[string]call {
-	add := mutatingCall([]string{"target", "kind", "format", "topic", "exchange", "batch", "core", "region", "allow_http", "replicate_sse_c"}, func(ctx context.Context, q url.Values) (any, error) {
-		s, _ := ctx.Value(bodyKey{}).(TargetSecrets)
-		core, err := boolParam(q, "core")
-		if err != nil {
-			return nil, err
-		}
-		plain, err := boolParam(q, "allow_http")
-		if err != nil {
-			return nil, err
-		}
-		ssec, err := boolParam(q, "replicate_sse_c")
-		if err != nil {
-			return nil, err
-		}
-		batch := 0
-		if text := q.Get("batch"); text != "" {
-			if batch, err = strconv.Atoi(text); err != nil {
-				return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "batch must be an integer"}
-			}
-		}
-		return t.Add(ctx, targets.Target{Name: q.Get("target"), Kind: q.Get("kind"), URL: s.URL, Format: q.Get("format"), Topic: q.Get("topic"),
-			Exchange: q.Get("exchange"), Batch: batch, Core: core, Region: q.Get("region"), AllowHTTP: plain, ReplicateSSEC: ssec, CA: s.CA}, s.Credentials)
-	})
-	add.parseBody = parseTargetSecrets
-	return map[string]call{
-		"GET targets":      {handle: func(ctx context.Context, _ url.Values) (any, error) { return t.Status(ctx) }},
-		"POST targets/add": add,
-		"POST targets/remove": mutatingCall([]string{"target", "force"}, func(ctx context.Context, q url.Values) (any, error) {
-			force, err := boolParam(q, "force")
-			if err != nil {
-				return nil, err
-			}
-			return map[string]string{"removed": q.Get("target")}, t.Remove(ctx, q.Get("target"), force)
-		}),
-		"POST targets/allow": mutatingCall([]string{"target", "account", "buckets"}, func(ctx context.Context, q url.Values) (any, error) {
-			return t.Allow(ctx, q.Get("target"), q.Get("account"), bucketsParam(q))
-		}),
-		"POST targets/deny": mutatingCall([]string{"target", "account"}, func(ctx context.Context, q url.Values) (any, error) {
-			return t.Deny(ctx, q.Get("target"), q.Get("account"))
-		}),
-		"POST targets/test": mutatingCall([]string{"target"}, func(ctx context.Context, q url.Values) (any, error) {
-			return map[string]string{"tested": q.Get("target")}, t.SendTestEvent(ctx, q.Get("target"))
-		}),
-	}
+// TargetSpec is the request of AddTarget. See targets.Target for the meaning of the fields.
+type TargetSpec struct {
+	Name          string `query:"target"`
+	Kind          string `query:"kind"`
+	Format        string `query:"format"`
+	Topic         string `query:"topic"`
+	Exchange      string `query:"exchange"`
+	Batch         int64  `query:"batch,blank"`
+	Core          bool   `query:"core"`
+	Region        string `query:"region"`
+	AllowHTTP     bool   `query:"allow_http"`
+	ReplicateSSEC bool   `query:"replicate_sse_c"`
+	TargetSecrets
 }
+
+// TargetRef identifies a target.
+type TargetRef struct {
+	Target string `query:"target"`
+}
+
+// TargetRemoval is the request of RemoveTarget.
+type TargetRemoval struct {
+	Target string `query:"target"`
+	Force  bool   `query:"force"`
+}
+
+// TargetAccount is the request of DenyTarget.
+type TargetAccount struct {
+	Target  string `query:"target"`
+	Account string `query:"account"`
+}
+
+// TargetGrant is the request of AllowTarget.
+type TargetGrant struct {
+	TargetAccount
+	Buckets []string `query:"buckets"`
+}
+
+// VersionScan is the request of CountReplicatedVersions.
+type VersionScan struct {
+	Bucket string `query:"bucket"`
+	After  string `query:"after"`
+}
+
+func targetRoutes() []*route {
+	return []*route{ListTargets.route, AddTarget.route, RemoveTarget.route, AllowTarget.route, DenyTarget.route, TestTarget.route}
+}
+
+// ListTargets returns the targets and their backlogs.
+var ListTargets = declare("GET targets", policy.AdminGetBucketTarget, func(ctx context.Context, c *call, _ None) ([]targets.Status, error) {
+	return c.cfg.Targets.Status(ctx)
+})
+
+// AddTarget adds or replaces a target, which can redirect replicated objects or audit entries. The
+// body holds the URL and credentials.
+var AddTarget = declare("POST targets/add", policy.AdminSetBucketTarget, func(ctx context.Context, c *call, r TargetSpec) (*targets.Status, error) {
+	return c.cfg.Targets.Add(ctx, targets.Target{
+		Name: r.Name, Kind: r.Kind, URL: r.URL, Format: r.Format, Topic: r.Topic, Exchange: r.Exchange, Batch: int(min(r.Batch, math.MaxInt32)),
+		Core: r.Core, Region: r.Region, AllowHTTP: r.AllowHTTP, ReplicateSSEC: r.ReplicateSSEC, CA: r.CA,
+	}, r.Credentials)
+})
+
+// RemoveTarget deletes a target and its credentials.
+var RemoveTarget = declare("POST targets/remove", policy.AdminSetBucketTarget,
+	func(ctx context.Context, c *call, r TargetRemoval) (map[string]string, error) {
+		return map[string]string{"removed": r.Target}, c.cfg.Targets.Remove(ctx, r.Target, r.Force)
+	})
+
+// AllowTarget allows an account's buckets to use a target.
+var AllowTarget = declare("POST targets/allow", policy.AdminSetBucketTarget, func(ctx context.Context, c *call, r TargetGrant) (*targets.Status, error) {
+	return c.cfg.Targets.Allow(ctx, r.Target, r.Account, r.Buckets)
+})
+
+// DenyTarget revokes an account's access to a target.
+var DenyTarget = declare("POST targets/deny", policy.AdminSetBucketTarget, func(ctx context.Context, c *call, r TargetAccount) (*targets.Status, error) {
+	return c.cfg.Targets.Deny(ctx, r.Target, r.Account)
+})
+
+// TestTarget sends a test event to a target.
+var TestTarget = declare("POST targets/test", policy.AdminTestTarget, func(ctx context.Context, c *call, r TargetRef) (map[string]string, error) {
+	return map[string]string{"tested": r.Target}, c.cfg.Targets.SendTestEvent(ctx, r.Target)
+})
+
+func replicationRoutes() []*route {
+	return []*route{ListReplicationScans.route, CountReplicatedVersions.route}
+}
+
+// ListReplicationScans returns the buckets whose existing objects are being replicated.
+var ListReplicationScans = declare("GET replication", policy.AdminReplicationInfo, func(ctx context.Context, c *call, _ None) ([]replicator.Scan, error) {
+	return c.cfg.Replication.Report(ctx)
+})
+
+// CountReplicatedVersions counts versions by replication status for a limited time, and returns a
+// cursor from which to resume.
+var CountReplicatedVersions = declare("GET replication/versions", policy.AdminReplicationInfo,
+	func(ctx context.Context, c *call, r VersionScan) (*replicator.Tally, error) {
+		return c.cfg.Replication.Tally(ctx, r.Bucket, r.After)
+	}, slow)

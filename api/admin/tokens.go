@@ -3,23 +3,13 @@ package admin
 import (
 	"context"
 	"errors"
-	"net/url"
 	"strings"
 	"time"
 
 	"holdfast/identity/access"
 	"holdfast/identity/oidc"
+	"holdfast/identity/policy"
 )
-
-// Tokens verifies and evaluates identity provider tokens. It is implemented by *access.Store.
-type Tokens interface {
-	FirstAccount() access.Account
-	CheckToken(ctx context.Context, account, token string) (*access.Bearer, []access.TrustCheck, error)
-	HasPolicyClaim() bool
-	ClaimedPolicies(ctx context.Context, token string) (*access.Bearer, []string, error)
-}
-
-var _ Tokens = (*access.Store)(nil)
 
 // TokenTest is the response to oidc/test. It describes a token and the access that the token
 // grants.
@@ -35,21 +25,23 @@ type TokenTest struct {
 	Policies []string `json:"policies,omitempty"`
 }
 
-func tokenCalls(t Tokens) map[string]call {
-	test := call{handle: func(ctx context.Context, _ url.Values) (any, error) {
-		raw, _ := ctx.Value(bodyKey{}).(string) // set by readSecretBody
-		return testToken(ctx, t, raw)
-	}}
-	test.parseBody = func(text []byte) (any, error) {
-		if raw := strings.TrimSpace(string(text)); raw != "" {
-			return raw, nil
-		}
-		return nil, errors.New("the token is empty")
+// Token is the request of TestToken.
+type Token struct{ Text string }
+
+func (t *Token) formatBody() ([]byte, error) { return []byte(t.Text), nil }
+
+func (t *Token) parseBody(text []byte) error {
+	if t.Text = strings.TrimSpace(string(text)); t.Text == "" {
+		return errors.New("the token is empty")
 	}
-	return map[string]call{"POST oidc/test": test}
+	return nil
 }
 
-func testToken(ctx context.Context, tokens Tokens, token string) (*TokenTest, error) {
+// TestToken returns the roles that the token in the body may assume.
+var TestToken = declare("POST oidc/test", policy.AdminSimulatePolicy, testToken, readOnly)
+
+func testToken(ctx context.Context, c *call, r Token) (*TokenTest, error) {
+	tokens, token := c.cfg.Tokens, r.Text
 	b, roles, err := tokens.CheckToken(ctx, tokens.FirstAccount().ID, token)
 	var policies []string
 	if tokens.HasPolicyClaim() {

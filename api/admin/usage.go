@@ -3,7 +3,6 @@ package admin
 import (
 	"context"
 	"maps"
-	"net/url"
 	"slices"
 	"strings"
 
@@ -49,12 +48,25 @@ type UsageDays struct {
 	Days []growth.Day `json:"days"`
 }
 
-func growthCalls(g Growth) map[string]call {
-	return map[string]call{"GET usage/days": {handle: func(ctx context.Context, _ url.Values) (any, error) {
-		days, err := g.Days(ctx)
-		return UsageDays{days}, err
-	}}}
+// UsageRange is the request of ListUsage.
+type UsageRange struct {
+	BucketRange
+	Users bool `query:"users"` // include the usage per user
 }
+
+// ListUsage returns the usage of one page of buckets, optionally per user.
+var ListUsage = declare("GET usage", policy.AdminDataUsageInfo, func(ctx context.Context, c *call, r UsageRange) (*UsagePage, error) {
+	if r.Users {
+		return listUsage(ctx, c.cfg.Buckets, c.cfg.Accounts, r.Prefix, r.After)
+	}
+	return listUsage(ctx, c.cfg.Buckets, nil, r.Prefix, r.After)
+})
+
+// GetUsageDays returns the daily usage of the last month.
+var GetUsageDays = declare("GET usage/days", policy.AdminDataUsageInfo, func(ctx context.Context, c *call, _ None) (UsageDays, error) {
+	days, err := c.cfg.Growth.Days(ctx)
+	return UsageDays{days}, err
+})
 
 const (
 	// usagePageSize is the maximum number of buckets in one usage response. Computing a bucket's
@@ -68,7 +80,7 @@ const (
 )
 
 // usageByUser returns a bucket's total usage and its usage per user, sorted by user ID.
-func usageByUser(ctx context.Context, buckets Buckets, accounts Accounts, bucket string) (object.Usage, []UserUsage, error) {
+func usageByUser(ctx context.Context, buckets Buckets, accounts *access.Store, bucket string) (object.Usage, []UserUsage, error) {
 	sum, writers, err := buckets.UsageByWriter(ctx, bucket)
 	if err != nil {
 		return sum, nil, err
@@ -85,7 +97,7 @@ func usageByUser(ctx context.Context, buckets Buckets, accounts Accounts, bucket
 	return sum, users, nil
 }
 
-func writerARN(ctx context.Context, accounts Accounts, id string) (string, error) {
+func writerARN(ctx context.Context, accounts *access.Store, id string) (string, error) {
 	account, name, federated := strings.Cut(id, ":")
 	switch {
 	case id == object.AnonymousWriter, id == policy.LogDelivery:
@@ -101,7 +113,7 @@ func writerARN(ctx context.Context, accounts Accounts, id string) (string, error
 
 // listUsage returns the usage of the next page of buckets. If accounts is not nil, the usage is
 // broken down by user. Buckets that are deleted during the listing are omitted.
-func listUsage(ctx context.Context, buckets Buckets, accounts Accounts, prefix, after string) (*UsagePage, error) {
+func listUsage(ctx context.Context, buckets Buckets, accounts *access.Store, prefix, after string) (*UsagePage, error) {
 	length := usagePageSize
 	if accounts != nil {
 		length = userUsagePageSize

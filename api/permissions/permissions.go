@@ -14,6 +14,8 @@ type Row struct {
 	// Headers lists the request headers that cause the permission to be required. If Headers is
 	// nil, the permission is always required.
 	Headers []string
+	// Params lists the query parameters of a route of Holdfast's own admin API.
+	Params []string
 }
 
 // Special values used in the rows of admin routes. The Resource of such a row is RootOnly,

@@ -3,9 +3,6 @@ package bucketcmd
 import (
 	"context"
 	"fmt"
-	"io"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
@@ -42,9 +39,9 @@ func newBucketListCmd(cli *session.CLI) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			t := display.NewTable("NAME", "OWNER", "CREATED")
-			for args := (url.Values{"prefix": {prefix}}); ; {
-				var page admin.BucketPage
-				if err := s.Client.Get(ctx, "buckets", args, &page); err != nil {
+			for next := (admin.BucketRange{Prefix: prefix}); ; {
+				page, err := admin.ListBuckets.Call(ctx, s.Client, next)
+				if err != nil {
 					return err
 				}
 				if s.JSON {
@@ -55,10 +52,9 @@ func newBucketListCmd(cli *session.CLI) *cobra.Command {
 				for _, b := range page.Buckets {
 					t.AddRow(b.Name, b.Owner, b.Created.Format(time.DateOnly))
 				}
-				if page.After == "" {
+				if next.After = page.After; next.After == "" {
 					break
 				}
-				args.Set("after", page.After)
 			}
 			if s.JSON {
 				return nil
@@ -79,11 +75,7 @@ multipart uploads are shown separately.`,
 		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
 		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var u admin.BucketUsage
-			if err := s.Client.Get(ctx, "buckets/usage", url.Values{"name": args}, &u); err != nil {
-				return err
-			}
-			return printBucketUsage(s, &u)
+			return session.Report(ctx, s, admin.GetBucketUsage, admin.NameRef{Name: args[0]}, formatBucketUsage)
 		}),
 	}
 }
@@ -110,24 +102,16 @@ Use "none" to remove the quota.`,
 					return fmt.Errorf(`a quota of 0 would block all writes; to remove the quota, use "none"`)
 				}
 			}
-			var u admin.BucketUsage
-			if err := s.Client.Post(ctx, "buckets/quota", url.Values{"name": args[:1], "bytes": {strconv.FormatInt(size, 10)}}, &u); err != nil {
-				return err
-			}
-			return printBucketUsage(s, &u)
+			return session.Report(ctx, s, admin.SetQuota, admin.Quota{Name: args[0], Bytes: size}, formatBucketUsage)
 		}),
 	}
 }
 
-func printBucketUsage(s *session.Session, u *admin.BucketUsage) error {
-	if s.JSON {
-		return s.PrintJSON(u)
-	}
+func formatBucketUsage(u admin.BucketUsage) string {
 	quota := "none"
 	if u.Quota > 0 {
 		quota = fmt.Sprintf("%s, %.1f %% used", display.Bytes(u.Quota), 100*float64(u.Bytes+u.UploadBytes)/float64(u.Quota))
 	}
-	_, err := io.WriteString(s.Out, fmt.Sprintf("bucket          %s\nobjects         %s\nversions        %s\ndelete markers  %s\nbytes           %s\nupload bytes    %s\nquota           %s\n",
-		u.Name, display.Count(u.Objects), display.Count(u.Versions), display.Count(u.DeleteMarkers), display.Bytes(u.Bytes), display.Bytes(u.UploadBytes), quota))
-	return err
+	return fmt.Sprintf("bucket          %s\nobjects         %s\nversions        %s\ndelete markers  %s\nbytes           %s\nupload bytes    %s\nquota           %s",
+		u.Name, display.Count(u.Objects), display.Count(u.Versions), display.Count(u.DeleteMarkers), display.Bytes(u.Bytes), display.Bytes(u.UploadBytes), quota)
 }

@@ -2,10 +2,8 @@ package bucketcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"time"
 
 	"holdfast/api/admin"
@@ -30,10 +28,8 @@ type UsageGrowth struct {
 // in that row, and returns the growth of the whole cluster. It returns nil if there is less than a
 // day of history, or if prefix selects a subset of the buckets.
 func fetchGrowth(ctx context.Context, s *session.Session, rows []UsageRow, prefix string) (*UsageGrowth, error) {
-	var history admin.UsageDays
-	err := s.Client.Get(ctx, "usage/days", nil, &history)
-	var apiErr *session.APIError
-	if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound { // the server runs an older release
+	history, err := admin.GetUsageDays.Call(ctx, s.Client, admin.None{})
+	if session.IsNotFound(err) { // the server runs an older release
 		return nil, nil
 	}
 	if err != nil {
@@ -56,7 +52,7 @@ func fetchGrowth(ctx context.Context, s *session.Session, rows []UsageRow, prefi
 	if prefix != "" {
 		return nil, nil
 	}
-	status, err := s.Client.Status(ctx)
+	status, err := admin.GetStatus.Call(ctx, s.Client, admin.None{})
 	if err != nil {
 		return nil, err
 	}

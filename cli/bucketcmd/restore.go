@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 	"time"
 
@@ -168,11 +167,9 @@ func checkBucketExistedAt(ctx context.Context, s *session.Session, cfg restore.C
 // fetchBucketCreationTime returns the time at which a bucket was created. It uses the admin API,
 // which also lists the buckets of other accounts.
 func fetchBucketCreationTime(ctx context.Context, s *session.Session, bucket string) (time.Time, error) {
-	var page admin.BucketPage
-	err := s.Client.Get(ctx, "buckets", url.Values{"prefix": {bucket}}, &page)
-	var apiErr *session.APIError
+	page, err := admin.ListBuckets.Call(ctx, s.Client, admin.BucketRange{Prefix: bucket})
 	switch {
-	case errors.As(err, &apiErr) && apiErr.Code == "AccessDenied":
+	case session.HasCode(err, "AccessDenied"):
 		return time.Time{}, fmt.Errorf("cannot find bucket %s with these credentials; use the bucket owner's credentials", bucket)
 	case err != nil:
 		return time.Time{}, err

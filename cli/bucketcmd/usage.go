@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/csv"
 	"errors"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -102,42 +101,33 @@ imported, or stored before version 0.3.0.`,
 	return cmd
 }
 
-func fetchAccounts(ctx context.Context, s *session.Session) ([]admin.Account, error) {
-	var known struct {
-		Accounts []admin.Account `json:"accounts"`
-	}
-	err := s.Client.Get(ctx, "accounts", nil, &known)
-	return known.Accounts, err
-}
-
 // forEachBucketUsage fetches all pages of bucket usage and calls fn for each bucket.
-func forEachBucketUsage(ctx context.Context, s *session.Session, args url.Values, fn func(*admin.OwnedUsage)) error {
-	for {
-		var page admin.UsagePage
-		if err := s.Client.Get(ctx, "usage", args, &page); err != nil {
+func forEachBucketUsage(ctx context.Context, s *session.Session, prefix string, perUser bool, fn func(*admin.OwnedUsage)) error {
+	for next := (admin.UsageRange{BucketRange: admin.BucketRange{Prefix: prefix}, Users: perUser}); ; {
+		page, err := admin.ListUsage.Call(ctx, s.Client, next)
+		if err != nil {
 			return err
 		}
 		for i := range page.Buckets {
 			fn(&page.Buckets[i])
 		}
-		if page.After == "" {
+		if next.After = page.After; next.After == "" {
 			return nil
 		}
-		args.Set("after", page.After)
 	}
 }
 
 func fetchUsageRows(ctx context.Context, s *session.Session, prefix string) ([]UsageRow, error) {
-	accounts, err := fetchAccounts(ctx, s)
+	accounts, err := admin.ListAccounts.Call(ctx, s.Client, admin.None{})
 	if err != nil {
 		return nil, err
 	}
 	owners := map[string]admin.Account{}
-	for _, a := range accounts {
+	for _, a := range accounts.Accounts {
 		owners[a.Canonical] = a
 	}
 	rows := []UsageRow{}
-	err = forEachBucketUsage(ctx, s, url.Values{"prefix": {prefix}}, func(b *admin.OwnedUsage) {
+	err = forEachBucketUsage(ctx, s, prefix, false, func(b *admin.OwnedUsage) {
 		owner := owners[b.Owner]
 		rows = append(rows, UsageRow{
 			Bucket: b.Name, Account: owner.Name, AccountID: owner.ID, Objects: b.Objects, Versions: b.Versions, DeleteMarkers: b.DeleteMarkers, Bytes: b.Bytes, Quota: b.Quota,

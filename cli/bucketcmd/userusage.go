@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/csv"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,12 +66,12 @@ func printUserUsage(ctx context.Context, s *session.Session, prefix string, asCS
 }
 
 func fetchUserUsageRows(ctx context.Context, s *session.Session, prefix string) ([]UserUsageRow, error) {
-	accounts, err := fetchAccounts(ctx, s)
+	accounts, err := admin.ListAccounts.Call(ctx, s.Client, admin.None{})
 	if err != nil {
 		return nil, err
 	}
 	names := map[string]string{}
-	for _, a := range accounts {
+	for _, a := range accounts.Accounts {
 		names[a.ID] = a.Name
 	}
 	sums := map[string]*UserUsageRow{}
@@ -85,7 +84,7 @@ func fetchUserUsageRows(ctx context.Context, s *session.Session, prefix string) 
 		}
 		return sums[u.ID]
 	}
-	err = forEachBucketUsage(ctx, s, url.Values{"prefix": {prefix}, "users": {"true"}}, func(b *admin.OwnedUsage) {
+	err = forEachBucketUsage(ctx, s, prefix, true, func(b *admin.OwnedUsage) {
 		rest := b.BucketUsage
 		for i := range b.Users {
 			u := &b.Users[i]

@@ -4,12 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -32,7 +32,8 @@ To replace a failed drive, mount an empty drive at the same path and restart the
   holdfast admin drive remove 3fa2b1c0 --force      # the drive has failed permanently`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newDriveAddCmd(cli), newDrainCmd(cli, "drive"), newUndrainCmd(cli, "drive"), newRemoveCmd(cli, "drive"),
+	cmd.AddCommand(newDriveAddCmd(cli), newDrainCmd(cli, "drive", admin.DrainDrive), newUndrainCmd(cli, "drive", admin.UndrainDrive),
+		newRemoveCmd(cli, "drive", admin.RemoveDrive, admin.LoseDrive),
 		newStatusListCmd(cli, "drive", driveTable, func(s *operations.Status) any { return s.Drives }))
 	return cmd
 }
@@ -48,7 +49,8 @@ To add a node, start it with --join.`,
   holdfast admin node remove node4 --force      # the node has failed permanently`,
 		Args: cobra.NoArgs,
 	}
-	cmd.AddCommand(newDrainCmd(cli, "node"), newUndrainCmd(cli, "node"), newRemoveCmd(cli, "node"),
+	cmd.AddCommand(newDrainCmd(cli, "node", admin.DrainNode), newUndrainCmd(cli, "node", admin.UndrainNode),
+		newRemoveCmd(cli, "node", admin.RemoveNode, admin.LoseNode),
 		newStatusListCmd(cli, "node", nodeTable, func(s *operations.Status) any { return s.Nodes }))
 	return cmd
 }
@@ -94,22 +96,18 @@ Also add the directory to the node's --data setting, so that the node finds it a
   holdfast admin drive add /mnt/g --node node2`,
 		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			q := url.Values{"path": args}
-			switch {
-			case node != "":
-				q.Set("node", node)
 			// There is no default node when several endpoints are configured, because any of them
 			// might handle the request.
-			case len(s.Client.Endpoints) > 1:
+			if node == "" && len(s.Client.Endpoints) > 1 {
 				return errors.New("--node is required with multiple endpoints: set it to the node that has the directory")
 			}
+			dir := admin.DrivePath{Node: node, Path: args[0]}
 			if !skipConfirm {
-				if err := confirmDriveLocation(ctx, s, q); err != nil {
+				if err := confirmDriveLocation(ctx, s, dir); err != nil {
 					return err
 				}
 			}
-			_, err := changeLayout(ctx, s, "drives/add", q)
-			return err
+			return session.Report(ctx, s, admin.AddDrive, dir, formatChange)
 		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &skipConfirm, "yes", false, "skip the warning and confirmation prompt about the directory's location")
@@ -118,10 +116,10 @@ Also add the directory to the node's --data setting, so that the node finds it a
 }
 
 // newDrainCmd returns the "drive drain" or "node drain" command, depending on kind.
-func newDrainCmd(cli *session.CLI, kind string) *cobra.Command {
+func newDrainCmd[R admin.DriveRef | admin.NodeRef](cli *session.CLI, kind string, drain admin.Endpoint[R, operations.Change]) *cobra.Command {
 	var wait bool
 	cmd := &cobra.Command{
-		Use:   "drain " + argPlaceholder(kind),
+		Use:   "drain " + strings.ToUpper(kind),
 		Short: "Move all data off a " + kind + " so that it can be removed",
 		Long: `Moves all data to other drives while the cluster continues to serve requests. Fails if too few
 drives would remain. Once the state is "retired", you can remove the hardware.
@@ -133,7 +131,10 @@ If you interrupt the command, the drain continues; run the command again to foll
 			"  holdfast admin " + kind + " undrain " + argExample(kind) + "          # cancel the drain",
 		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			c, err := changeLayout(ctx, s, kind+"s/drain", url.Values{kind: args})
+			c, err := drain.Call(ctx, s.Client, R(admin.DriveRef{Name: args[0]}))
+			if err == nil {
+				err = s.PrintResult(&c, "%s", formatChange(c))
+			}
 			if err != nil || !wait {
 				return err
 			}
@@ -144,25 +145,26 @@ If you interrupt the command, the drain continues; run the command again to foll
 	return cmd
 }
 
-func newUndrainCmd(cli *session.CLI, kind string) *cobra.Command {
+func newUndrainCmd[R admin.DriveRef | admin.NodeRef](cli *session.CLI, kind string, undrain admin.Endpoint[R, operations.Change]) *cobra.Command {
 	return &cobra.Command{
-		Use:     "undrain " + argPlaceholder(kind),
+		Use:     "undrain " + strings.ToUpper(kind),
 		Short:   "Cancel the drain of a " + kind,
 		Long:    "Cancels a drain. The cluster uses the " + kind + " again and moves data back to it.",
 		Example: "  holdfast admin " + kind + " undrain " + argExample(kind),
 		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			_, err := changeLayout(ctx, s, kind+"s/undrain", url.Values{kind: args})
-			return err
+			return session.Report(ctx, s, undrain, R(admin.DriveRef{Name: args[0]}), formatChange)
 		}),
 	}
 }
 
-func newRemoveCmd(cli *session.CLI, kind string) *cobra.Command {
+func newRemoveCmd[R admin.DriveRemoval | admin.NodeRemoval, L admin.DriveLoss | admin.NodeLoss](
+	cli *session.CLI, kind string, remove admin.Endpoint[R, operations.Change], lose admin.Endpoint[L, operations.Change],
+) *cobra.Command {
 	var force bool
 	var cluster string
 	cmd := &cobra.Command{
-		Use:   "remove " + argPlaceholder(kind),
+		Use:   "remove " + strings.ToUpper(kind),
 		Short: "Permanently remove a " + kind + " from the cluster",
 		Long: `Removes a drained ` + kind + `. Fails if it still holds data.
 
@@ -178,29 +180,15 @@ is restored.`,
 			"  holdfast admin " + kind + " remove " + argExample(kind) + " --force",
 		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			q := url.Values{kind: args}
 			if cluster != "" {
-				q.Set("cluster", cluster)
-				_, err := changeLayout(ctx, s, kind+"s/lose", q)
-				return err
+				return session.Report(ctx, s, lose, L(admin.DriveLoss{Name: args[0], Cluster: cluster}), formatChange)
 			}
-			if force {
-				q.Set("force", "true")
-			}
-			_, err := changeLayout(ctx, s, kind+"s/remove", q)
-			return err
+			return session.Report(ctx, s, remove, R(admin.DriveRemoval{Name: args[0], Force: force}), formatChange)
 		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "remove it even if it holds data; the data is rebuilt on other drives")
 	cmd.Flags().StringVar(&cluster, "lose-data", "", "remove it even if data is permanently lost; pass the cluster `ID` to confirm")
 	return cmd
-}
-
-func argPlaceholder(kind string) string {
-	if kind == "drive" {
-		return "DRIVE"
-	}
-	return "NODE"
 }
 
 func argExample(kind string) string {
@@ -210,20 +198,9 @@ func argExample(kind string) string {
 	return "node4"
 }
 
-// changeLayout requests a drive or node operation and prints the result and any warnings.
-func changeLayout(ctx context.Context, s *session.Session, path string, args url.Values) (operations.Change, error) {
-	var c operations.Change
-	if err := s.Client.Post(ctx, path, args, &c); err != nil {
-		return c, err
-	}
-	if s.JSON {
-		return c, s.PrintJSON(&c)
-	}
-	fmt.Fprintln(s.Out, c.Message)
-	for _, w := range c.Warnings {
-		fmt.Fprintln(s.Out, "Note:", w)
-	}
-	return c, nil
+// formatChange describes the result of a drive or node operation, with any warnings.
+func formatChange(c operations.Change) string {
+	return strings.Join(append([]string{c.Message}, c.Warnings...), "\nNote: ")
 }
 
 // waitForDrain shows the progress of a drive or node drain until it finishes.
@@ -352,9 +329,9 @@ func (d *drainTracker) formatProgress(st *operations.Status, progress *DrainProg
 
 // confirmDriveLocation warns if a directory looks unsuitable for a drive, and asks the user for
 // confirmation. Non-interactive runs only print the warning.
-func confirmDriveLocation(ctx context.Context, s *session.Session, query url.Values) error {
-	var p operations.Location
-	if err := s.Client.Get(ctx, "drives/add", query, &p); err != nil || len(p.Doubts) == 0 {
+func confirmDriveLocation(ctx context.Context, s *session.Session, dir admin.DrivePath) error {
+	p, err := admin.LocateDrive.Call(ctx, s.Client, dir)
+	if err != nil || len(p.Doubts) == 0 {
 		return nil //nolint:nilerr // older servers lack this check, and the add request reports any other error
 	}
 	for _, warning := range p.Doubts {

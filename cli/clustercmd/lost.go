@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"strconv"
 	"time"
 
@@ -86,14 +85,14 @@ func fetchLostVersions(ctx context.Context, s *session.Session, bucket, clusterI
 	all := &admin.LostPage{Versions: []object.LostVersion{}}
 	line := s.NewProgressLine()
 	defer line.Finish()
-	for args := (url.Values{"bucket": {bucket}}); ; args.Set("after", all.After) {
-		var page admin.LostPage
+	for {
+		next := admin.LostScan{Bucket: bucket, After: all.After}
+		var page *admin.LostPage
 		var err error
 		if clusterID == "" {
-			err = s.Client.Get(ctx, "lost", args, &page)
+			page, err = admin.ListLost.Call(ctx, s.Client, next)
 		} else {
-			args.Set("cluster", clusterID)
-			err = s.Client.Post(ctx, "lost/give-up", args, &page)
+			page, err = admin.MarkLost.Call(ctx, s.Client, admin.LostMarking{LostScan: next, Cluster: clusterID})
 		}
 		if err != nil {
 			return nil, err

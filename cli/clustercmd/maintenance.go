@@ -4,13 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -30,8 +28,10 @@ limit the rate. The limit also applies to re-encoding after a scheme change, but
 	}
 	cmd.AddCommand(
 		newTaskStatusCmd(cli, "rebalance", "Show the progress of data movement", printRebalance),
-		newSettingCmd(cli, "pause", "Pause data movement", "rebalance pause", "rebalance/pause", "Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
-		newSettingCmd(cli, "resume", "Resume data movement", "rebalance resume", "rebalance/resume", "Resumes data movement from where it was paused."),
+		newSettingCmd(cli, "pause", "Pause data movement", "rebalance pause", admin.PauseRebalance, formatSettings,
+			"Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
+		newSettingCmd(cli, "resume", "Resume data movement", "rebalance resume", admin.ResumeRebalance, formatSettings,
+			"Resumes data movement from where it was paused."),
 		newRebalanceRateCmd(cli),
 	)
 	return cmd
@@ -55,12 +55,15 @@ func newTaskStatusCmd(cli *session.CLI, task, short string, printFn func(io.Writ
 	return cmd
 }
 
+// settingsFormat describes the settings that a command prints after a change.
+type settingsFormat func(operations.Settings) string
+
 // newSettingCmd returns a command that takes no arguments and changes a cluster setting.
-func newSettingCmd(cli *session.CLI, use, short, example, path, long string) *cobra.Command {
+func newSettingCmd(cli *session.CLI, use, short, example string, e admin.Endpoint[admin.None, operations.Settings], format settingsFormat, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return updateSetting(ctx, s, path, nil)
+			return session.Report(ctx, s, e, admin.None{}, format)
 		}),
 	}
 }
@@ -75,35 +78,24 @@ clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: cli.WithSession(rateSetter("rebalance/rate")),
+		RunE: cli.WithSession(rateSetter(admin.SetRebalanceRate, formatSettings)),
 	}
 }
 
-// rateSetter returns a command function that changes the rate setting at path to the value of the
+// rateSetter returns a command function that changes a rate setting to the value of the
 // command's argument.
-func rateSetter(path string) func(context.Context, *session.Session, []string) error {
+func rateSetter(e admin.Endpoint[admin.Rate, operations.Settings], format settingsFormat) func(context.Context, *session.Session, []string) error {
 	return func(ctx context.Context, s *session.Session, args []string) error {
 		n, err := cmdline.ParseRate(args[0])
 		if err != nil {
 			return err
 		}
-		return updateSetting(ctx, s, path, url.Values{"bytes_per_second": {strconv.FormatInt(n, 10)}})
+		return session.Report(ctx, s, e, admin.Rate{BytesPerSecond: n}, format)
 	}
 }
 
-// updateSetting changes a cluster setting and prints the resulting settings.
-func updateSetting(ctx context.Context, s *session.Session, path string, args url.Values) error {
-	var settings operations.Settings
-	if err := s.Client.Post(ctx, path, args, &settings); err != nil {
-		return err
-	}
-	if s.JSON {
-		return s.PrintJSON(&settings)
-	}
-	if strings.HasPrefix(path, "scrub/") {
-		fmt.Fprintf(s.Out, "Scrub  %s\n", formatScrubSettings(&settings))
-		return nil
-	}
+// formatSettings describes the settings for data movement and repairs.
+func formatSettings(settings operations.Settings) string {
 	rate, after := "default", "default"
 	if settings.RebalanceRate > 0 {
 		rate = display.Rate(settings.RebalanceRate) + " per node"
@@ -115,9 +107,7 @@ func updateSetting(ctx context.Context, s *session.Session, path string, args ur
 	if settings.Paused {
 		state = `PAUSED; run "holdfast admin rebalance resume" to continue`
 	}
-	fmt.Fprintf(s.Out, "Data movement  %s\nRate limit     %s\nRepair after   %s\n", state, rate, after)
-	fmt.Fprintf(s.Out, "Repair limit   %s\n", formatRepairLimit(settings.RepairRate))
-	return nil
+	return fmt.Sprintf("Data movement  %s\nRate limit     %s\nRepair after   %s\nRepair limit   %s", state, rate, after, formatRepairLimit(settings.RepairRate))
 }
 
 func formatRebalanceSummary(status *operations.RebalanceStatus) string {

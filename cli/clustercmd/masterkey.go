@@ -3,7 +3,7 @@ package clustercmd
 import (
 	"context"
 	"fmt"
-	"net/url"
+	"io"
 	"strconv"
 	"time"
 
@@ -34,15 +34,15 @@ A master key cannot be deleted, because its objects would become unreadable. Dis
 	}
 	cmd.AddCommand(
 		newMasterKeyListCmd(cli),
-		newMasterKeyActionCmd(cli, "create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
+		newMasterKeyActionCmd(cli, admin.CreateMasterKey, "create", "Create a master key", `Creates a random 256-bit master key. Requests can refer to it as NAME, alias/NAME, or
 arn:aws:kms:REGION:ACCOUNT:key/NAME, where REGION is the server's region and ACCOUNT is the ID of
 the first account.`),
-		newMasterKeyActionCmd(cli, "rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
+		newMasterKeyActionCmd(cli, admin.RotateMasterKey, "rotate", "Create a new version of a master key", `Creates a new version of a master key, which is used for new objects. Existing objects keep their
 key version and remain readable. Takes effect on all nodes within 5 seconds, or within 5 minutes for
 buckets that use bucket keys.`),
-		newMasterKeyActionCmd(cli, "disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
+		newMasterKeyActionCmd(cli, admin.DisableMasterKey, "disable", "Disable a master key", `Disables a master key. Reads and writes that need it fail with KMS.DisabledException. Takes effect
 on all nodes within 5 seconds, or within 5 minutes for buckets that use bucket keys.`),
-		newMasterKeyActionCmd(cli, "enable", "Enable a disabled master key", "Enables a disabled master key."),
+		newMasterKeyActionCmd(cli, admin.EnableMasterKey, "enable", "Enable a disabled master key", "Enables a disabled master key."),
 	)
 	return cmd
 }
@@ -53,21 +53,13 @@ func newMasterKeyListCmd(cli *session.CLI) *cobra.Command {
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
 		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var all struct {
-				MasterKeys []admin.MasterKey `json:"master_keys"`
-			}
-			if err := s.Client.Get(ctx, "master-keys", nil, &all); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(&all)
-			}
-			t := display.NewTable("NAME", "STATE", ">VERSIONS", "CREATED", "ROTATED")
-			for i := range all.MasterKeys {
-				k := &all.MasterKeys[i]
-				t.AddRow(k.Name, formatMasterKeyState(k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
-			}
-			return t.Write(s.Out)
+			return session.Show(ctx, s, admin.ListMasterKeys, admin.None{}, func(w io.Writer, all admin.MasterKeyList) error {
+				t := display.NewTable("NAME", "STATE", ">VERSIONS", "CREATED", "ROTATED")
+				for _, k := range all.MasterKeys {
+					t.AddRow(k.Name, formatMasterKeyState(&k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
+				}
+				return t.Write(w)
+			})
 		}),
 	}
 }
@@ -82,19 +74,13 @@ func formatMasterKeyState(k *admin.MasterKey) string {
 	return "enabled"
 }
 
-func newMasterKeyActionCmd(cli *session.CLI, verb, short, long string) *cobra.Command {
+func newMasterKeyActionCmd(cli *session.CLI, e admin.Endpoint[admin.NameRef, admin.MasterKey], verb, short, long string) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin master-key " + verb + " payroll", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var k admin.MasterKey
-			if err := s.Client.Post(ctx, "master-keys/"+verb, url.Values{"name": args}, &k); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(&k)
-			}
-			fmt.Fprintf(s.Out, "Master key %s is %s and has %s.\n", k.Name, formatMasterKeyState(&k), display.Plural(k.Versions, "version"))
-			return nil
+			return session.Report(ctx, s, e, admin.NameRef{Name: args[0]}, func(k admin.MasterKey) string {
+				return fmt.Sprintf("Master key %s is %s and has %s.", k.Name, formatMasterKeyState(&k), display.Plural(k.Versions, "version"))
+			})
 		}),
 	}
 }

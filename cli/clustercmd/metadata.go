@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/metabackup"
@@ -42,8 +43,8 @@ Exit status: 0 if every group was backed up with all its copies; 1 otherwise.`,
 }
 
 func backUpMetadata(ctx context.Context, s *session.Session) error {
-	var request metabackup.Request
-	if err := s.Client.Post(ctx, "metadata/backup", nil, &request); err != nil {
+	request, err := admin.StartBackup.Call(ctx, s.Client, admin.None{})
+	if err != nil {
 		return err
 	}
 	line := s.NewProgressLine()

@@ -4,13 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
@@ -49,7 +48,7 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 					return fmt.Errorf("duration must be at least 1s, got %s", args[0])
 				}
 			}
-			return updateSetting(ctx, s, "repair/after", url.Values{"seconds": {strconv.FormatInt(int64(d/time.Second), 10)}})
+			return session.Report(ctx, s, admin.SetRepairAfter, admin.RepairDelay{Seconds: int64(d / time.Second)}, formatSettings)
 		}),
 	})
 	return cmd
@@ -65,7 +64,7 @@ effect immediately. A lower rate extends the time during which redundancy is red
 		Example: `  holdfast admin repair rate 50MiB
   holdfast admin repair rate default`,
 		Args: cobra.ExactArgs(1),
-		RunE: cli.WithSession(rateSetter("repair/rate")),
+		RunE: cli.WithSession(rateSetter(admin.SetRepairRate, formatSettings)),
 	}
 }
 

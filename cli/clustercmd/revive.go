@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/revive"
@@ -54,19 +54,18 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
 		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var l revive.LossReport
+			var l *revive.LossReport
 			var err error
 			if code == "" {
-				err = s.Client.GetSlow(ctx, "metadata", nil, &l)
+				l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
 			} else {
 				if !s.JSON {
 					fmt.Fprintln(s.Out, "Recovering the metadata groups. This takes up to a minute, or longer if stored copies must be read.")
 				}
-				err = s.Client.Post(ctx, "metadata/revive", url.Values{"code": {code}}, &l)
+				l, err = admin.Revive.Call(ctx, s.Client, admin.Confirmation{Code: code})
 				for err == nil && l.Restoring {
 					if err = wait.Sleep(ctx, restorePollInterval); err == nil {
-						l = revive.LossReport{}
-						err = s.Client.GetSlow(ctx, "metadata", nil, &l)
+						l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
 					}
 				}
 			}
@@ -74,9 +73,9 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 				return err
 			}
 			if s.JSON {
-				err = s.PrintJSON(&l)
+				err = s.PrintJSON(l)
 			} else {
-				err = printReviveStatus(s.Out, &l, code != "")
+				err = printReviveStatus(s.Out, l, code != "")
 			}
 			if err == nil && l.Leaderless > 0 {
 				return errLeaderlessGroups

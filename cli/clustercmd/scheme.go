@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -74,23 +74,16 @@ With full, all objects use the whole scheme, and the existing small objects are 
 		Example: "  holdfast admin scheme width full\n  holdfast admin scheme width by-size",
 		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var settings operations.Settings
-			if err := s.Client.Post(ctx, "scheme/width", url.Values{"width": {strings.ToLower(args[0])}}, &settings); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(&settings)
-			}
-			_, err := fmt.Fprintf(s.Out, "Width  %s\n", formatSchemeWidth(settings.FullWidth))
-			return err
+			return session.Report(ctx, s, admin.SetSchemeWidth, admin.SchemeWidth{Width: strings.ToLower(args[0])}, func(settings operations.Settings) string {
+				return "Width  " + formatSchemeWidth(settings.FullWidth)
+			})
 		}),
 	}
 }
 
 func setScheme(ctx context.Context, s *session.Session, scheme string, o schemeSetOptions) error {
-	var plan operations.SchemePlan
-	query := url.Values{"scheme": {scheme}}
-	if err := s.Client.Get(ctx, "scheme/set", query, &plan); err != nil {
+	plan, err := admin.PlanScheme.Call(ctx, s.Client, admin.SchemeRef{Scheme: scheme})
+	if err != nil {
 		return err
 	}
 	if !s.JSON && (plan.Changed || o.dryRun) {
@@ -99,7 +92,7 @@ func setScheme(ctx context.Context, s *session.Session, scheme string, o schemeS
 		}
 	}
 	if o.dryRun {
-		return printPlanOrMessage(s, &plan, "Dry run; no changes were made.")
+		return s.PrintResult(&plan, "Dry run; no changes were made.")
 	}
 	if plan.Weaker && !o.yes && !s.JSON { // with --json, the server's error code reaches the script
 		if err := confirmWeakerScheme(ctx, s, &plan); err != nil {
@@ -107,9 +100,8 @@ func setScheme(ctx context.Context, s *session.Session, scheme string, o schemeS
 		}
 		o.yes = true
 	}
-	query.Set("allow_weaker", strconv.FormatBool(o.yes))
-	var result operations.SchemePlan
-	if err := s.Client.Post(ctx, "scheme/set", query, &result); err != nil {
+	result, err := admin.SetScheme.Call(ctx, s.Client, admin.SchemeChange{Scheme: scheme, AllowWeaker: o.yes})
+	if err != nil {
 		return err
 	}
 	message := "The scheme is now " + result.After.Scheme + "."
@@ -119,19 +111,10 @@ func setScheme(ctx context.Context, s *session.Session, scheme string, o schemeS
 	if !o.wait && result.Count > 0 {
 		message += ` To follow the re-encoding, run "holdfast admin scheme status --watch".`
 	}
-	if err := printPlanOrMessage(s, &result, message); err != nil || !o.wait {
+	if err := s.PrintResult(&result, "%s", display.Printable(message)); err != nil || !o.wait {
 		return err
 	}
 	return waitForScheme(ctx, s, &result)
-}
-
-// printPlanOrMessage prints the plan as JSON if --json is set. Otherwise it prints the message.
-func printPlanOrMessage(s *session.Session, plan *operations.SchemePlan, message string) error {
-	if s.JSON {
-		return s.PrintJSON(plan)
-	}
-	_, err := fmt.Fprintln(s.Out, display.Printable(message))
-	return err
 }
 
 func confirmWeakerScheme(ctx context.Context, s *session.Session, plan *operations.SchemePlan) error {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -63,8 +63,10 @@ inconsistent; 0 otherwise.`,
 	}
 	flags(start)
 	cmd.AddCommand(start, newTaskStatusCmd(cli, "scrub", "Show scrub progress and when the last scrub finished", printScrub), newScrubRateCmd(cli),
-		newSettingCmd(cli, "pause", "Pause scrubbing", "scrub pause", "scrub/pause", "Pauses periodic and requested scrubs on all nodes until you run \"holdfast admin scrub resume\".\nRepairs continue."),
-		newSettingCmd(cli, "resume", "Resume scrubbing", "scrub resume", "scrub/resume", "Resumes the scrubs from where they were paused."))
+		newSettingCmd(cli, "pause", "Pause scrubbing", "scrub pause", admin.PauseScrub, formatScrubSettings,
+			"Pauses periodic and requested scrubs on all nodes until you run \"holdfast admin scrub resume\".\nRepairs continue."),
+		newSettingCmd(cli, "resume", "Resume scrubbing", "scrub resume", admin.ResumeScrub, formatScrubSettings,
+			"Resumes the scrubs from where they were paused."))
 	return cmd
 }
 
@@ -77,29 +79,26 @@ Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if 
 read the fullest drive in half of --scrub-interval.`,
 		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
 		Args:    cobra.ExactArgs(1),
-		RunE:    cli.WithSession(rateSetter("scrub/rate")),
+		RunE:    cli.WithSession(rateSetter(admin.SetScrubRate, formatScrubSettings)),
 	}
 }
 
-func formatScrubSettings(s *operations.Settings) string {
+func formatScrubSettings(s operations.Settings) string {
 	switch {
 	case s.ScrubPaused:
-		return `PAUSED; run "holdfast admin scrub resume" to continue`
+		return `Scrub  PAUSED; run "holdfast admin scrub resume" to continue`
 	case s.ScrubRate > 0:
-		return "on, at most " + display.Rate(s.ScrubRate) + " per drive"
+		return "Scrub  on, at most " + display.Rate(s.ScrubRate) + " per drive"
 	}
-	return "on, at the default rate"
+	return "Scrub  on, at the default rate"
 }
 
 func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error {
-	var started operations.StartResult
-	var q url.Values
-	if deep {
-		q = url.Values{"deep": {"true"}}
-	}
-	if err := s.Client.Post(ctx, "scrub", q, &started); err != nil {
+	response, err := admin.StartScrub.Call(ctx, s.Client, admin.ScrubOptions{Deep: deep})
+	if err != nil {
 		return err
 	}
+	started := response.StartResult
 	if s.JSON && !wait {
 		return s.PrintJSON(&started)
 	}

@@ -4,11 +4,11 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"net/url"
-	"strconv"
+	"io"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -43,17 +43,7 @@ re-encrypted.`,
 		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(newSecretStatusCmd(cli), newSecretRotateCmd(cli),
-		newSecretEndRotationCmd(cli, "finish", "Finish the rotation and reject the old secret", `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
-explain what to do. Fails if any node is unreachable or is still configured with the old secret.
-
-Temporary credentials (STS) remain valid until they expire, which takes at most 36 hours. If the old
-secret has leaked, use --end-sessions, because anyone who has the secret can forge temporary
-credentials.`,
-			"finish even if nodes are unreachable or have the old secret; the cluster rejects them until they restart with the new one"),
-		newSecretEndRotationCmd(cli, "cancel", "Cancel the rotation and keep the old secret", `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
-any node is unreachable or is already configured with the new secret.`,
-			"cancel even if nodes are unreachable or have the new secret; the cluster rejects them until they restart with the old one"),
-	)
+		newSecretFinishCmd(cli), newSecretCancelCmd(cli))
 	return cmd
 }
 
@@ -70,11 +60,11 @@ Exit status:
 		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
 		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var st operations.SecretStatus
-			if err := s.Client.Get(ctx, "secret", nil, &st); err != nil {
+			st, err := admin.GetSecretStatus.Call(ctx, s.Client, admin.None{})
+			if err != nil {
 				return err
 			}
-			if err := printSecretStatus(s, &st); err != nil {
+			if err := s.Print(&st, func() error { return printSecretStatus(s.Out, st) }); err != nil {
 				return err
 			}
 			switch {
@@ -106,48 +96,51 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 			if err != nil {
 				return err
 			}
-			var st operations.SecretStatus
-			if err := s.Client.PostSecret(ctx, "secret/rotate", nil, text, &st); err != nil {
-				return err
-			}
-			if !s.JSON {
+			return session.Show(ctx, s, admin.RotateSecret, admin.NewSecret{Text: text}, func(w io.Writer, st operations.SecretStatus) error {
 				if created {
-					fmt.Fprintf(s.Out, "Created a new secret in %s.\n", args[0])
+					fmt.Fprintf(w, "Created a new secret in %s.\n", args[0])
 				}
-				fmt.Fprintf(s.Out, "The cluster now accepts the secret in %s (fingerprint %s) and the current one.\n\n", args[0], next.Fingerprint())
-			}
-			return printSecretStatus(s, &st)
+				fmt.Fprintf(w, "The cluster now accepts the secret in %s (fingerprint %s) and the current one.\n\n", args[0], next.Fingerprint())
+				return printSecretStatus(w, st)
+			})
 		}),
 	}
 }
 
-func newSecretEndRotationCmd(cli *session.CLI, verb, short, long, forceHelp string) *cobra.Command {
-	var force, endSessions bool
+func newSecretFinishCmd(cli *session.CLI) *cobra.Command {
+	var finish admin.RotationFinish
 	cmd := &cobra.Command{
-		Use: verb, Short: short, Long: long, Example: "  holdfast admin secret " + verb, Args: cobra.NoArgs,
+		Use: "finish", Short: "Finish the rotation and reject the old secret", Example: "  holdfast admin secret finish", Args: cobra.NoArgs,
+		Long: `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
+explain what to do. Fails if any node is unreachable or is still configured with the old secret.
+
+Temporary credentials (STS) remain valid until they expire, which takes at most 36 hours. If the old
+secret has leaked, use --end-sessions, because anyone who has the secret can forge temporary
+credentials.`,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var st operations.SecretStatus
-			args := url.Values{"force": {strconv.FormatBool(force)}}
-			if endSessions {
-				args.Set("end_sessions", "true")
-			}
-			if err := s.Client.Post(ctx, "secret/"+verb, args, &st); err != nil {
-				return err
-			}
-			return printSecretStatus(s, &st)
+			return session.Show(ctx, s, admin.FinishSecretRotation, finish, printSecretStatus)
 		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &force, "force", false, forceHelp)
-	if verb == "finish" {
-		cmdline.BoolVar(cmd.Flags(), &endSessions, "end-sessions", false, "revoke all temporary credentials (STS) issued so far; use it if the old secret has leaked")
-	}
+	cmdline.BoolVar(cmd.Flags(), &finish.Force, "force", false, "finish even if nodes are unreachable or have the old secret; the cluster rejects them until they restart with the new one")
+	cmdline.BoolVar(cmd.Flags(), &finish.EndSessions, "end-sessions", false, "revoke all temporary credentials (STS) issued so far; use it if the old secret has leaked")
 	return cmd
 }
 
-func printSecretStatus(s *session.Session, st *operations.SecretStatus) error {
-	if s.JSON {
-		return s.PrintJSON(st)
+func newSecretCancelCmd(cli *session.CLI) *cobra.Command {
+	var cancel admin.RotationCancel
+	cmd := &cobra.Command{
+		Use: "cancel", Short: "Cancel the rotation and keep the old secret", Example: "  holdfast admin secret cancel", Args: cobra.NoArgs,
+		Long: `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
+any node is unreachable or is already configured with the new secret.`,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			return session.Show(ctx, s, admin.CancelSecretRotation, cancel, printSecretStatus)
+		}),
 	}
+	cmdline.BoolVar(cmd.Flags(), &cancel.Force, "force", false, "cancel even if nodes are unreachable or have the new secret; the cluster rejects them until they restart with the old one")
+	return cmd
+}
+
+func printSecretStatus(w io.Writer, st operations.SecretStatus) error {
 	t := display.NewTable("NODE", "SECRET", "FINGERPRINT", "ERROR")
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
@@ -157,9 +150,9 @@ func printSecretStatus(s *session.Session, st *operations.SecretStatus) error {
 		}
 		t.AddRow(n.Name, word, n.Fingerprint, n.Error)
 	}
-	if err := t.Write(s.Out); err != nil {
+	if err := t.Write(w); err != nil {
 		return err
 	}
-	fmt.Fprintf(s.Out, "\n%s\n", st.Message)
+	fmt.Fprintf(w, "\n%s\n", st.Message)
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
@@ -47,8 +48,8 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
   holdfast admin upgrade status --json | jq -r .step`,
 		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var u operations.Upgrade
-			if err := s.Client.Get(ctx, "upgrade", nil, &u); err != nil {
+			u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
+			if err != nil {
 				return err
 			}
 			if s.JSON {
@@ -71,8 +72,8 @@ with older versions cannot join. Fails if any node, even a stopped one, still ha
 		Example: "  holdfast admin upgrade finish",
 		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var done operations.FinishResult
-			if err := s.Client.Post(ctx, "upgrade/finish", nil, &done); err != nil {
+			done, err := admin.FinishUpgrade.Call(ctx, s.Client, admin.None{})
+			if err != nil {
 				return err
 			}
 			if s.JSON {
@@ -82,7 +83,7 @@ with older versions cannot join. Fails if any node, even a stopped one, still ha
 			if !done.Changed {
 				text = "Nothing to finish: the cluster already uses protocol level %d, the highest that all nodes support.\n"
 			}
-			_, err := fmt.Fprintf(s.Out, text, done.Level)
+			_, err = fmt.Fprintf(s.Out, text, done.Level)
 			return err
 		}),
 	})

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -30,10 +30,10 @@ func newAuditCmd(cli *session.CLI) *cobra.Command {
 
 // auditQuery holds the filters of "audit search".
 type auditQuery struct {
-	bucket, key, user, operation, since, until, status, requestID string
-	changes                                                       bool
-	limit                                                         int
-	period                                                        []string // since and until as they were parsed, for display
+	admin.AuditSearch
+	since, until string
+	limit        int
+	period       []string // since and until as they were parsed, for display
 }
 
 func newAuditSearchCmd(cli *session.CLI) *cobra.Command {
@@ -65,19 +65,19 @@ full entries. Fails if no node has an audit log.
 			if len(q.period) > 0 {
 				fmt.Fprintf(s.Prompt.Out, "Searched %s.\n", strings.Join(q.period, " and "))
 			}
-			return printAuditEntries(s, found, q.key)
+			return printAuditEntries(s, found, q.Key)
 		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&q.bucket, "bucket", "", "only show requests for this `bucket`")
-	flags.StringVar(&q.key, "key", "", "only show requests for object keys with this `prefix`")
-	flags.StringVar(&q.user, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
-	flags.StringVar(&q.operation, "operation", "", "only show the operation with this `name`, such as DeleteObject")
-	flags.StringVar(&q.status, "status", "", "only show responses with this HTTP `status`, such as 403 or 5xx")
-	flags.StringVar(&q.requestID, "request-id", "", "only show the request with this `ID` (x-amz-request-id)")
+	flags.StringVar(&q.Bucket, "bucket", "", "only show requests for this `bucket`")
+	flags.StringVar(&q.Key, "key", "", "only show requests for object keys with this `prefix`")
+	flags.StringVar(&q.User, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
+	flags.StringVar(&q.Operation, "operation", "", "only show the operation with this `name`, such as DeleteObject")
+	flags.StringVar(&q.Status, "status", "", "only show responses with this HTTP `status`, such as 403 or 5xx")
+	flags.StringVar(&q.RequestID, "request-id", "", "only show the request with this `ID` (x-amz-request-id)")
 	flags.StringVar(&q.since, "since", "", "earliest `time`")
 	flags.StringVar(&q.until, "until", "", "latest `time`")
-	cmdline.BoolVar(flags, &q.changes, "changes", false, "omit read-only requests")
+	cmdline.BoolVar(flags, &q.Changes, "changes", false, "omit read-only requests")
 	flags.IntVar(&q.limit, "limit", 100, "maximum `number` of entries")
 	return cmd
 }
@@ -88,33 +88,26 @@ func searchAudit(ctx context.Context, s *session.Session, q *auditQuery, now tim
 	if q.limit < 1 {
 		return nil, fmt.Errorf("--limit must be at least 1, got %d", q.limit)
 	}
-	args := url.Values{}
-	for name, value := range map[string]string{"bucket": q.bucket, "key": q.key, "user": q.user, "operation": q.operation, "status": q.status, "request_id": strings.TrimSpace(q.requestID)} {
-		if value != "" {
-			args.Set(name, value)
-		}
-	}
-	if q.changes {
-		args.Set("changes", "true")
-	}
-	for _, flag := range [][2]string{{"since", q.since}, {"until", q.until}} {
-		name, text := flag[0], flag[1]
-		if text == "" {
+	q.RequestID = strings.TrimSpace(q.RequestID)
+	for _, flag := range []struct {
+		name, text string
+		time       *time.Time
+	}{{"since", q.since, &q.Since}, {"until", q.until, &q.Until}} {
+		if flag.text == "" {
 			continue
 		}
-		t, err := cmdline.ParseTimeArg(text, now)
-		if err != nil {
-			return nil, fmt.Errorf("--%s: %w", name, err)
+		var err error
+		if *flag.time, err = cmdline.ParseTimeArg(flag.text, now); err != nil {
+			return nil, fmt.Errorf("--%s: %w", flag.name, err)
 		}
-		args.Set(name, t.UTC().Format(time.RFC3339Nano))
-		q.period = append(q.period, name+" "+display.ZonedTime(t))
+		q.period = append(q.period, flag.name+" "+display.ZonedTime(*flag.time))
 	}
 	all := &operations.AuditPage{Lines: []json.RawMessage{}}
 	seen := map[string]bool{} // Entries with the last timestamp of a page are repeated on the next page.
 	for {
-		args.Set("limit", strconv.Itoa(min(audit.MaxResults, q.limit-len(all.Lines)+len(seen))))
-		var page operations.AuditPage
-		if err := s.Client.Get(ctx, "audit", args, &page); err != nil {
+		q.Limit = int64(min(audit.MaxResults, q.limit-len(all.Lines)+len(seen)))
+		page, err := admin.SearchAudit.Call(ctx, s.Client, q.AuditSearch)
+		if err != nil {
 			return nil, err
 		}
 		all.More, all.Complete, all.Missing = page.More, page.Complete, page.Missing
@@ -138,7 +131,7 @@ func searchAudit(ctx context.Context, s *session.Session, q *auditQuery, now tim
 		if !page.More || len(all.Lines) == before || len(all.Lines) == q.limit {
 			return all, nil
 		}
-		args.Set("until", last.UTC().Format(time.RFC3339Nano))
+		q.Until = last
 	}
 }
 

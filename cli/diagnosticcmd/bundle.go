@@ -5,14 +5,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
-	"strconv"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -118,10 +117,8 @@ func writeBundle(ctx context.Context, s *session.Session, path string, profileTi
 func collectBundle(ctx context.Context, s *session.Session, archive *bundleArchive, manifest *BundleManifest, profileTime time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, bundleTimeout)
 	defer cancel()
-	var list struct {
-		Nodes []diagnostics.Member `json:"nodes"`
-	}
-	if err := s.Client.Get(ctx, "bundle", nil, &list); err != nil {
+	list, err := admin.GetBundle.Call(ctx, s.Client, admin.BundleRequest{})
+	if err != nil {
 		return err
 	}
 	line, done := s.NewProgressLine(), 0
@@ -132,8 +129,8 @@ func collectBundle(ctx context.Context, s *session.Session, archive *bundleArchi
 		}
 	}
 	showProgress()
-	var status json.RawMessage
-	if err := s.Client.Get(ctx, "status", nil, &status); err != nil {
+	var status json.RawMessage // keeps the fields that this release does not know
+	if err := admin.GetStatus.CallInto(ctx, s.Client, admin.None{}, &status); err != nil {
 		manifest.StatusError = err.Error()
 	} else if err := archive.addJSON("status.json", status); err != nil {
 		return err
@@ -147,8 +144,8 @@ func collectBundle(ctx context.Context, s *session.Session, archive *bundleArchi
 		downloads.Go(func() error {
 			client := *s.Client // failover changes the client
 			var files diagnostics.NodeFiles
-			query := url.Values{"node": {member.ID}, "milliseconds": {strconv.FormatInt(profileTime.Milliseconds(), 10)}}
-			if err := client.GetSlow(ctx, "bundle", query, &files); err != nil {
+			request := admin.BundleRequest{Node: &member.ID, Milliseconds: new(profileTime.Milliseconds())}
+			if err := admin.GetBundle.CallInto(ctx, &client, request, &files); err != nil {
 				files.Error = err.Error()
 			}
 			mu.Lock()

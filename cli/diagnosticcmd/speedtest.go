@@ -6,13 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -56,10 +55,7 @@ PUT and GET run inside the nodes, so they do not include HTTP or the network to 
 // speedtest runs the steps and prints the report. If a step fails, it prints the results of the
 // earlier steps.
 func speedtest(ctx context.Context, s *session.Session, o diagnostics.Options) error {
-	query := url.Values{
-		"run": {rand.Text()}, "milliseconds": {strconv.FormatInt(o.Duration.Milliseconds(), 10)},
-		"size": {strconv.FormatInt(o.ObjectSize, 10)}, "concurrency": {strconv.Itoa(o.Concurrency)},
-	}
+	request := admin.SpeedtestStep{Run: rand.Text(), Milliseconds: o.Duration.Milliseconds(), Size: o.ObjectSize, Concurrency: int64(o.Concurrency)}
 	subjects := map[diagnostics.Step]string{
 		diagnostics.StepCPU: "the CPUs", diagnostics.StepDrives: "the drives", diagnostics.StepNetwork: "the network", diagnostics.StepObjects: "PUT and GET",
 	}
@@ -67,10 +63,10 @@ func speedtest(ctx context.Context, s *session.Session, o diagnostics.Options) e
 	var err error
 	line, steps := s.NewProgressLine(), diagnostics.Steps()
 	for i, step := range steps {
-		query.Set("step", string(step))
+		request.Step = string(step)
 		var result diagnostics.Report
 		stop := line.ShowElapsed(fmt.Sprintf("Step %d of %d: measuring %s", i+1, len(steps), subjects[step]))
-		err = s.Client.Post(ctx, "speedtest", query, &result)
+		result, err = admin.RunSpeedtestStep.Call(ctx, s.Client, request)
 		if stop(); err != nil {
 			break
 		}

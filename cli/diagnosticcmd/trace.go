@@ -8,13 +8,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -25,7 +25,7 @@ import (
 
 // traceOptions holds the flags of "admin trace".
 type traceOptions struct {
-	trace.Filter
+	admin.TraceFilter
 	duration time.Duration
 	since    string
 }
@@ -54,6 +54,8 @@ With --since, the command instead shows a sample of the slow and failed requests
   holdfast admin trace --user ann --json | jq 'select(.type == "request")'`,
 		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			o.Bucket = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(o.Bucket), "s3://"), "/")
+			o.User = strings.TrimSpace(o.User)
 			switch {
 			case o.SlowerThan < 0 || o.duration < 0:
 				return errors.New("--slower-than and --for must not be negative")
@@ -75,23 +77,13 @@ With --since, the command instead shows a sample of the slow and failed requests
 	return cmd
 }
 
-func (o *traceOptions) query() url.Values {
-	bucket := strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(o.Bucket), "s3://"), "/")
-	return url.Values{
-		"errors": {strconv.FormatBool(o.Errors)}, "slower_than": {o.SlowerThan.String()},
-		"bucket": {bucket}, "user": {strings.TrimSpace(o.User)},
-	}
-}
-
 func showRecentRequests(ctx context.Context, s *session.Session, o *traceOptions) error {
 	since, err := cmdline.ParseTimeArg(o.since, time.Now())
 	if err != nil {
 		return fmt.Errorf("--since: %w", err)
 	}
-	args := o.query()
-	args.Set("since", since.UTC().Format(time.RFC3339Nano))
-	var found operations.RecentRequests
-	if err := s.Client.Get(ctx, "trace/recent", args, &found); err != nil {
+	found, err := admin.ListRecentRequests.Call(ctx, s.Client, admin.TraceSearch{TraceFilter: o.TraceFilter, TimeRange: admin.TimeRange{Since: since}})
+	if err != nil {
 		return err
 	}
 	if s.JSON {
@@ -121,11 +113,15 @@ var errHeartbeatTimeout = errors.New("the node stopped responding; set --endpoin
 
 // followTrace prints events until ctx is done, --for has elapsed or the server ends the stream.
 func followTrace(ctx context.Context, s *session.Session, o *traceOptions) error {
+	request, err := admin.Trace.Encode(o.TraceFilter)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	watchdog := time.AfterFunc(session.GetTimeout, func() { cancel(errHeartbeatTimeout) })
 	defer watchdog.Stop()
-	body, err := s.Client.OpenStream(ctx, "trace", o.query())
+	body, err := s.Client.OpenStream(ctx, request)
 	if err == nil {
 		defer body.Close()
 		if o.duration > 0 {

@@ -2,11 +2,9 @@ package exchangecmd
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
-	"strconv"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -43,8 +41,7 @@ The old store is never modified. The imported buckets are read-only for clients 
   holdfast admin import verify old
   holdfast admin import finish old`,
 		newImportSourceCmd(cli), newImportPlanCmd(cli), newImportUsersCmd(cli), newImportStartCmd(cli), newImportStatusCmd(cli),
-		newImportActionCmd(cli, "stop", "Pause an import", "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\"."),
-		newImportSkipCmd(cli), newImportSwitchCmd(cli), newImportVerifyCmd(cli), newImportFinishCmd(cli))
+		newImportStopCmd(cli), newImportSkipCmd(cli), newImportSwitchCmd(cli), newImportVerifyCmd(cli), newImportFinishCmd(cli))
 }
 
 func newImportSourceCmd(cli *session.CLI) *cobra.Command {
@@ -76,15 +73,10 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 		if err != nil {
 			return err
 		}
-		body, err := json.Marshal(keys)
-		if err != nil {
-			return err
-		}
-		var added importer.Source
-		if err := s.Client.PostSecret(ctx, "imports/sources/add", url.Values{"source": args, "url": {address}, "region": {region}}, string(body), &added); err != nil {
-			return err
-		}
-		return s.PrintResult(&added, "Added source %s (%s).", added.Name, added.URL)
+		source := admin.ImportSource{Source: args[0], URL: address, Region: region, SourceKeys: keys}
+		return session.Report(ctx, s, admin.AddImportSource, source, func(added *importer.Source) string {
+			return fmt.Sprintf("Added source %s (%s).", added.Name, added.URL)
+		})
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		// This command shadows some of the shared flags with its own. Read the shared flags from
@@ -120,18 +112,13 @@ func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var all []importer.Source
-			if err := s.Client.Get(ctx, "imports/sources", nil, &all); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(all)
-			}
-			t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
-			for i := range all {
-				t.AddRow(all[i].Name, all[i].URL, all[i].AccessKey, display.Timestamp(all[i].Added))
-			}
-			return t.Write(s.Out)
+			return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w io.Writer, all []importer.Source) error {
+				t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
+				for i := range all {
+					t.AddRow(all[i].Name, all[i].URL, all[i].AccessKey, display.Timestamp(all[i].Added))
+				}
+				return t.Write(w)
+			})
 		}),
 	}
 }
@@ -145,8 +132,8 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 			if !s.JSON {
 				fmt.Fprintln(s.Out, "Scanning the source. This takes up to 40 seconds.")
 			}
-			var all []importer.PlannedBucket
-			if err := s.Client.GetSlow(ctx, "imports/plan", importQuery(args), &all); err != nil {
+			all, err := admin.PlanImport.Call(ctx, s.Client, importBuckets(args))
+			if err != nil {
 				return err
 			}
 			if s.JSON {
@@ -177,8 +164,7 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 				}
 			}
 			// Buckets can be imported even if the credentials lack permission to export users.
-			var users *importer.ImportedUsers
-			if err := s.Client.GetSlow(ctx, "imports/plan/users", url.Values{"source": args[:1]}, &users); err != nil {
+			if users, err := admin.PlanUserImport.Call(ctx, s.Client, admin.SourceUsers{Source: args[0]}); err != nil {
 				fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
 			} else if users != nil {
 				fmt.Fprintln(s.Out)
@@ -189,13 +175,9 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 	}
 }
 
-// importQuery converts the arguments SOURCE [BUCKET...] to query parameters.
-func importQuery(args []string) url.Values {
-	q := url.Values{"source": args[:1]}
-	if len(args) > 1 {
-		q.Set("buckets", strings.Join(args[1:], ","))
-	}
-	return q
+// importBuckets parses the arguments SOURCE [BUCKET...].
+func importBuckets(args []string) admin.SourceBuckets {
+	return admin.SourceBuckets{Source: args[0], Buckets: args[1:]}
 }
 
 func newImportStartCmd(cli *session.CLI) *cobra.Command {
@@ -211,21 +193,17 @@ changed at the source. Until the switch, clients can read the imported buckets b
 them.`,
 		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB", Args: cobra.MinimumNArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			q := importQuery(args)
-			bytes := int64(0)
+			options := admin.ImportOptions{SourceBuckets: importBuckets(args), Parallel: int64(parallel)}
 			if rate != "" && rate != "0" {
 				var err error
-				if bytes, err = cmdline.ParseRate(rate); err != nil {
+				if options.BytesPerSecond, err = cmdline.ParseRate(rate); err != nil {
 					return fmt.Errorf("--rate: %w", err)
 				}
 			}
-			q.Set("bytes_per_second", strconv.FormatInt(bytes, 10))
-			q.Set("parallel", strconv.Itoa(parallel))
-			var j importer.Job
-			if err := s.Client.Post(ctx, "imports/start", q, &j); err != nil {
-				return err
-			}
-			return s.PrintResult(&j, "Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch", display.Plural(len(j.Buckets), "bucket"), j.Source, plaintext.ShellWord(j.Source, "SOURCE"))
+			return session.Report(ctx, s, admin.StartImport, options, func(j *importer.Job) string {
+				return fmt.Sprintf("Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch",
+					display.Plural(len(j.Buckets), "bucket"), j.Source, plaintext.ShellWord(j.Source, "SOURCE"))
+			})
 		}),
 	}
 	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")
@@ -233,17 +211,14 @@ them.`,
 	return cmd
 }
 
-// newImportActionCmd returns a command that performs an action on an import and prints the
-// resulting state. verb is the name of the action.
-func newImportActionCmd(cli *session.CLI, verb, short, long string) *cobra.Command {
+func newImportStopCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: verb + " SOURCE", Short: short, Long: long, Example: "  holdfast admin import " + verb + " old", Args: cobra.ExactArgs(1),
+		Use: "stop SOURCE", Short: "Pause an import", Example: "  holdfast admin import stop old", Args: cobra.ExactArgs(1),
+		Long: "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\".",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var j importer.Job
-			if err := s.Client.Post(ctx, "imports/"+verb, url.Values{"source": args}, &j); err != nil {
-				return err
-			}
-			return s.PrintResult(&j, "The import from %s is %s.", j.Source, j.State)
+			return session.Report(ctx, s, admin.StopImport, admin.SourceRef{Source: args[0]}, func(j *importer.Job) string {
+				return fmt.Sprintf("The import from %s is %s.", j.Source, j.State)
+			})
 		}),
 	}
 }
@@ -256,11 +231,9 @@ this cluster. Objects that have already been copied are kept, and the buckets be
 include them again, pass them to "holdfast admin import start".`,
 		Example: "  holdfast admin import skip old photos", Args: cobra.MinimumNArgs(2),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var j importer.Job
-			if err := s.Client.Post(ctx, "imports/skip", importQuery(args), &j); err != nil {
-				return err
-			}
-			return s.PrintResult(&j, "%s left in the import from %s.", display.Plural(len(j.Buckets), "bucket"), j.Source)
+			return session.Report(ctx, s, admin.SkipImport, importBuckets(args), func(j *importer.Job) string {
+				return fmt.Sprintf("%s left in the import from %s.", display.Plural(len(j.Buckets), "bucket"), j.Source)
+			})
 		}),
 	}
 }
@@ -293,12 +266,7 @@ If some keys cannot be copied, the command lists them and waits while further pa
 --force to switch without them.`,
 		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var j importer.Job
-			q := url.Values{"source": args, "force": {strconv.FormatBool(force)}}
-			if compare { // Send the parameter only when it is set, because older nodes do not support it.
-				q.Set("compare", "true")
-			}
-			if err := s.Client.Post(ctx, "imports/switch", q, &j); err != nil {
+			if _, err := admin.SwitchImport.Call(ctx, s.Client, admin.ImportSwitch{Source: args[0], Force: force, Compare: compare}); err != nil {
 				return err
 			}
 			return watchImport(ctx, s, args[0], func(st *importer.Status) bool { return st.State == importer.Switched })
@@ -319,13 +287,9 @@ kept.
 Fails if the data of any imported object still exists only in the old store.`,
 		Example: "  holdfast admin import finish old", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var done struct {
-				Finished bool `json:"finished"`
-			}
-			if err := s.Client.Post(ctx, "imports/finish", url.Values{"source": args, "abandon": {strconv.FormatBool(abandon)}}, &done); err != nil {
-				return err
-			}
-			return s.PrintResult(done, "Removed source %s and its import.", args[0])
+			return session.Report(ctx, s, admin.FinishImport, admin.ImportEnd{Source: args[0], Abandon: abandon}, func(map[string]bool) string {
+				return "Removed source " + args[0] + " and its import."
+			})
 		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &abandon, "abandon", false, "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")

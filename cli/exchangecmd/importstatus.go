@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net/url"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -36,7 +36,7 @@ Holdfast cluster and was added with root credentials, these versions are copied 
 			if watch {
 				return watchImport(ctx, s, source, func(*importer.Status) bool { return false })
 			}
-			all, err := fetchImports(ctx, s, source)
+			all, err := admin.ListImports.Call(ctx, s.Client, admin.SourceRef{Source: source})
 			if err != nil {
 				return err
 			}
@@ -59,20 +59,12 @@ Holdfast cluster and was added with root credentials, these versions are copied 
 	return cmd
 }
 
-func fetchImports(ctx context.Context, s *session.Session, source string) (imports []importer.Status, err error) {
-	q := url.Values{}
-	if source != "" {
-		q.Set("source", source)
-	}
-	return imports, s.Client.Get(ctx, "imports", q, &imports)
-}
-
 // watchImport prints the status of the imports periodically, until isDone returns true for all of
 // them or ctx is canceled.
 func watchImport(ctx context.Context, s *session.Session, source string, isDone func(*importer.Status) bool) error {
 	estimators := map[string]*display.RateEstimator{}
 	for {
-		all, err := fetchImports(ctx, s, source)
+		all, err := admin.ListImports.Call(ctx, s.Client, admin.SourceRef{Source: source})
 		if ctx.Err() != nil {
 			return nil
 		}

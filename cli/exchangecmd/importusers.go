@@ -5,13 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -44,17 +44,11 @@ its name to --root. They become keys of a user with that name, who can access al
 administrative permissions.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			q := url.Values{"source": args}
-			if root != "" { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
-				q.Set("root", root)
-			}
-			var u *importer.ImportedUsers
-			var err error
+			endpoint := admin.ImportUsers
 			if dryRun {
-				err = s.Client.GetSlow(ctx, "imports/plan/users", q, &u)
-			} else {
-				err = s.Client.Post(ctx, "imports/users", q, &u)
+				endpoint = admin.PlanUserImport
 			}
+			u, err := endpoint.Call(ctx, s.Client, admin.SourceUsers{Source: args[0], Root: root})
 			switch {
 			case err != nil:
 				return err

@@ -3,12 +3,12 @@ package exchangecmd
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/exchange/importer"
@@ -29,12 +29,12 @@ The command also lists source buckets that are not being imported, for example b
 created after the import started.`,
 		Example: "  holdfast admin import verify old", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var j importer.Job
-			if err := s.Client.Post(ctx, "imports/verify", url.Values{"source": args}, &j); err != nil {
+			j, err := admin.VerifyImport.Call(ctx, s.Client, admin.SourceRef{Source: args[0]})
+			if err != nil {
 				return err
 			}
 			var last *importer.Status
-			err := watchImport(ctx, s, args[0], func(st *importer.Status) bool {
+			err = watchImport(ctx, s, args[0], func(st *importer.Status) bool {
 				last = st
 				compared := func(m importer.BucketState) bool {
 					return m.Verified != nil && !m.Verified.Began.Before(j.VerifyRequestedAt)

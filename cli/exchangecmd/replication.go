@@ -2,10 +2,11 @@ package exchangecmd
 
 import (
 	"context"
-	"net/url"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/session"
 	"holdfast/exchange/targets"
@@ -35,7 +36,7 @@ func newReplicationTargetCmd(cli *session.CLI) *cobra.Command {
 }
 
 func newReplicationTargetAddCmd(cli *session.CLI) *cobra.Command {
-	t := targets.Target{Kind: targets.S3}
+	t := admin.TargetSpec{Kind: targets.S3}
 	var files targetFiles
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add or replace a replication target",
@@ -52,25 +53,10 @@ including those that were skipped earlier. Neither cluster needs the keys. Repea
 you replace the target.`,
 		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			body, err := files.marshalSecrets(&t)
-			if err != nil {
-				return err
-			}
-			q := url.Values{"target": args, "kind": {t.Kind}}
-			if t.Region != "" {
-				q.Set("region", t.Region)
-			}
-			if t.AllowHTTP { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
-				q.Set("allow_http", "true")
-			}
-			if t.ReplicateSSEC {
-				q.Set("replicate_sse_c", "true")
-			}
-			var added targets.Status
-			if err := s.Client.PostSecret(ctx, "targets/add", q, string(body), &added); err != nil {
-				return err
-			}
-			return s.PrintResult(&added, "Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s", added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
+			return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
+				return fmt.Sprintf("Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s",
+					added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
+			})
 		}),
 	}
 	cmd.Flags().StringVar(&t.URL, "url", "", "`URL` of the store, for example https://dr.example.com:9000")

@@ -3,8 +3,7 @@ package exchangecmd
 import (
 	"context"
 	"fmt"
-	"net/url"
-	"strconv"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,7 +12,6 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
-	"holdfast/cluster/operations"
 	"holdfast/exchange/targets"
 	"holdfast/internal/plaintext"
 	"holdfast/internal/release"
@@ -46,9 +44,8 @@ source rotate the SSE-C keys of versions that were written in this cluster.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
   holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var added admin.AddedSource
-			q := url.Values{"source": args, "buckets": {strings.Join(buckets, ",")}, "lift_locks": {strconv.FormatBool(lift)}}
-			if err := s.Client.Post(ctx, "replication/sources/add", q, &added); err != nil {
+			added, err := admin.AddSource.Call(ctx, s.Client, admin.SourceGrant{Source: args[0], Buckets: buckets, LiftLocks: lift})
+			if err != nil {
 				return err
 			}
 			if added.SecretKey == "" {
@@ -72,22 +69,17 @@ func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var all admin.SourceList
-			if err := s.Client.Get(ctx, "replication/sources", nil, &all); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(all)
-			}
-			t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
-			for _, one := range all.Sources {
-				t.AddRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
-			}
-			if err := t.Write(s.Out); err != nil {
-				return err
-			}
-			display.PrintList(s.Out, "Refused", rejectedSourceWarnings(&all))
-			return nil
+			return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w io.Writer, all admin.SourceList) error {
+				t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
+				for _, one := range all.Sources {
+					t.AddRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
+				}
+				if err := t.Write(w); err != nil {
+					return err
+				}
+				display.PrintList(w, "Refused", rejectedSourceWarnings(&all))
+				return nil
+			})
 		}),
 	}
 }
@@ -97,11 +89,9 @@ func newReplicationSourceRemoveCmd(cli *session.CLI) *cobra.Command {
 		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var done map[string]string
-			if err := s.Client.Post(ctx, "replication/sources/remove", url.Values{"source": args}, &done); err != nil {
-				return err
-			}
-			return s.PrintResult(done, "Removed source %s.", args[0])
+			return session.Report(ctx, s, admin.RemoveSource, admin.SourceRef{Source: args[0]}, func(map[string]string) string {
+				return "Removed source " + args[0] + "."
+			})
 		}),
 	}
 }
@@ -119,8 +109,7 @@ func rejectedSourceWarnings(sources *admin.SourceList) (warnings []string) {
 // pendingUpgradeWarning returns a warning if an unfinished upgrade prevents the cluster from
 // accepting replicated objects. Otherwise it returns "".
 func pendingUpgradeWarning(ctx context.Context, s *session.Session) string {
-	var u operations.Upgrade
-	if s.Client.Get(ctx, "upgrade", nil, &u) != nil || u.Level >= uint32(release.Replication) {
+	if u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{}); err != nil || u.Level >= uint32(release.Replication) {
 		return ""
 	}
 	return `replicas from other clusters are not accepted until the upgrade is finished: run "holdfast admin upgrade finish"`
@@ -131,8 +120,7 @@ func pendingUpgradeWarning(ctx context.Context, s *session.Session) string {
 func ReplicationProblems(ctx context.Context, s *session.Session) (problems []string) {
 	ctx, cancel := context.WithTimeout(ctx, session.StatusCheckTimeout)
 	defer cancel()
-	var sources admin.SourceList
-	if s.Client.Get(ctx, "replication/sources", nil, &sources) == nil { // older nodes do not support this request
+	if sources, err := admin.ListSources.Call(ctx, s.Client, admin.None{}); err == nil { // older nodes do not support this request
 		problems = rejectedSourceWarnings(&sources)
 		if text := pendingUpgradeWarning(ctx, s); text != "" && len(sources.Sources) > 0 {
 			problems = append(problems, text)

@@ -3,11 +3,11 @@ package exchangecmd
 import (
 	"context"
 	"fmt"
-	"net/url"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
@@ -46,7 +46,7 @@ customer-provided key, whatever their status. They fail unless the target has --
 					out.Targets = append(out.Targets, all[i])
 				}
 			}
-			if err := s.Client.Get(ctx, "replication", nil, &out.Existing); err != nil {
+			if out.Existing, err = admin.ListReplicationScans.Call(ctx, s.Client, admin.None{}); err != nil {
 				return err
 			}
 			for _, b := range out.Existing {
@@ -75,12 +75,8 @@ func countReplicatedVersions(ctx context.Context, s *session.Session, bucket str
 	sum, p := &replicator.Tally{Bucket: bucket}, &display.RateEstimator{}
 	p.Observe(time.Now(), 0)
 	for after := ""; ; {
-		q := url.Values{"bucket": {bucket}}
-		if after != "" {
-			q.Set("after", after)
-		}
-		var t replicator.Tally
-		if err := s.Client.GetSlow(ctx, "replication/versions", q, &t); err != nil {
+		t, err := admin.CountReplicatedVersions.Call(ctx, s.Client, admin.VersionScan{Bucket: bucket, After: after})
+		if err != nil {
 			return nil, err
 		}
 		sum.Total, sum.Versions, sum.Arrived, sum.Waiting = t.Total, sum.Versions+t.Versions, sum.Arrived+t.Arrived, sum.Waiting+t.Waiting

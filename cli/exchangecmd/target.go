@@ -2,10 +2,8 @@ package exchangecmd
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/url"
-	"strconv"
+	"io"
 	"strings"
 	"time"
 
@@ -39,7 +37,8 @@ use a target, unless you grant access to other accounts with "holdfast admin tar
 type targetFiles struct{ credentials, ca, cert, key string }
 
 func newTargetAddCmd(cli *session.CLI) *cobra.Command {
-	var t targets.Target
+	var t admin.TargetSpec
+	var batch int
 	var files targetFiles
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add or replace a target",
@@ -66,23 +65,11 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
 		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			body, err := files.marshalSecrets(&t)
-			if err != nil {
-				return err
-			}
-			q := url.Values{"target": args, "kind": {t.Kind}, "format": {t.Format}, "topic": {t.Topic}, "exchange": {t.Exchange},
-				"batch": {strconv.Itoa(t.Batch)}, "core": {strconv.FormatBool(t.Core)}}
-			if t.AllowHTTP { // Send the parameter only when it is set, because 0.2.0 nodes do not support it.
-				q.Set("allow_http", "true")
-			}
-			if t.ReplicateSSEC {
-				q.Set("replicate_sse_c", "true")
-			}
-			var added targets.Status
-			if err := s.Client.PostSecret(ctx, "targets/add", q, string(body), &added); err != nil {
-				return err
-			}
-			return s.PrintResult(&added, "Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s", added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
+			t.Batch = int64(batch)
+			return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
+				return fmt.Sprintf("Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s",
+					added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
+			})
 		}),
 	}
 	flags := cmd.Flags()
@@ -91,7 +78,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	flags.StringVar(&t.Format, "format", targets.FormatAWS, "message format: aws, or minio for receivers that expect EventName and Key")
 	flags.StringVar(&t.Topic, "topic", "", "Kafka topic, NATS subject, AMQP routing key or Redis list")
 	flags.StringVar(&t.Exchange, "exchange", "", "AMQP exchange (default: none; the routing key is used as the queue name)")
-	flags.IntVar(&t.Batch, "batch", 1, "maximum number of events per webhook request, up to 1000")
+	flags.IntVar(&batch, "batch", 1, "maximum number of events per webhook request, up to 1000")
 	cmdline.BoolVar(flags, &t.Core, "core", false, "publish to NATS without JetStream; disconnected subscribers miss events")
 	cmdline.BoolVar(flags, &t.AllowHTTP, "allow-http", false, "allow an http:// URL for an s3 target; objects are sent unencrypted")
 	cmdline.BoolVar(flags, &t.ReplicateSSEC, "replicate-sse-c", false, "send SSE-C objects to a Holdfast cluster as ciphertext")
@@ -105,21 +92,28 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	return cmd
 }
 
-// marshalSecrets reads the files and returns a JSON request body. The body contains the target's
-// URL, credentials and TLS material, which are too sensitive to send in the query string.
-func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
-	s := admin.TargetSecrets{URL: target.URL}
+// addTarget adds a target with the secrets in files, and prints a message about it.
+func addTarget(ctx context.Context, s *session.Session, name string, t admin.TargetSpec, files targetFiles, message func(*targets.Status) string) error {
+	t.Name = name
+	if err := files.load(t.Kind, &t.TargetSecrets); err != nil {
+		return err
+	}
+	return session.Report(ctx, s, admin.AddTarget, t, message)
+}
+
+// load reads the credentials and TLS material for a target of the given kind into s.
+func (t *targetFiles) load(kind string, s *admin.TargetSecrets) error {
 	switch {
 	case t.credentials == "":
-	case target.Kind == targets.S3:
+	case kind == targets.S3:
 		var err error
 		if s.User, s.Password, err = loadS3Keys(t.credentials); err != nil {
-			return nil, err
+			return err
 		}
 	default:
 		values, err := secret.LoadValues(t.credentials, "USER", "PASSWORD", "TOKEN")
 		if err != nil {
-			return nil, err
+			return err
 		}
 		s.User, s.Password, s.Token = values["USER"], values["PASSWORD"], values["TOKEN"]
 	}
@@ -133,10 +127,10 @@ func (t *targetFiles) marshalSecrets(target *targets.Target) ([]byte, error) {
 		}
 		var err error
 		if *file.into, err = file.read(file.path); err != nil {
-			return nil, fmt.Errorf("--target-%s: %w", file.flag, err)
+			return fmt.Errorf("--target-%s: %w", file.flag, err)
 		}
 	}
-	return json.Marshal(s)
+	return nil
 }
 
 // loadS3Keys reads the access key and secret key of an S3 target from a file. It falls back to the
@@ -155,8 +149,8 @@ func loadS3Keys(path string) (accessKey, secretKey string, err error) {
 
 // fetchTargets returns the status of the named target, or of all targets if name is empty.
 func fetchTargets(ctx context.Context, s *session.Session, name string) ([]targets.Status, error) {
-	var all []targets.Status
-	if err := s.Client.Get(ctx, "targets", nil, &all); err != nil || name == "" {
+	all, err := admin.ListTargets.Call(ctx, s.Client, admin.None{})
+	if err != nil || name == "" {
 		return all, err
 	}
 	for i := range all {
@@ -172,18 +166,13 @@ func newTargetListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list", Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			all, err := fetchTargets(ctx, s, "")
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(all)
-			}
-			if len(all) == 0 {
-				_, err := fmt.Fprintln(s.Out, "No targets. To add one, run: holdfast admin target add --help")
-				return err
-			}
-			return targetTable(all).Write(s.Out)
+			return session.Show(ctx, s, admin.ListTargets, admin.None{}, func(w io.Writer, all []targets.Status) error {
+				if len(all) == 0 {
+					_, err := fmt.Fprintln(w, "No targets. To add one, run: holdfast admin target add --help")
+					return err
+				}
+				return targetTable(all).Write(w)
+			})
 		}),
 	}
 }
@@ -212,10 +201,7 @@ the oldest one, the number of dropped events, and the last error.
 Events are dropped if a target does not accept them for so long that a bucket's backlog fills up.`,
 		Example: "  holdfast admin target status\n  holdfast admin target status orders", Args: cobra.MaximumNArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			name := ""
-			if len(args) > 0 {
-				name = args[0]
-			}
+			name := strings.Join(args, "")
 			all, err := fetchTargets(ctx, s, name)
 			if err != nil {
 				return err
@@ -253,11 +239,9 @@ func newTargetTestCmd(cli *session.CLI) *cobra.Command {
 		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
 		Example: "  holdfast admin target test orders", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var done map[string]string
-			if err := s.Client.Post(ctx, "targets/test", url.Values{"target": args}, &done); err != nil {
-				return err
-			}
-			return s.PrintResult(done, "Target %s accepted the test event.", args[0])
+			return session.Report(ctx, s, admin.TestTarget, admin.TargetRef{Target: args[0]}, func(map[string]string) string {
+				return "Target " + args[0] + " accepted the test event."
+			})
 		}),
 	}
 }
@@ -272,11 +256,8 @@ If you specify buckets, the account can replicate only to those buckets in the d
 plus any that you allowed earlier.`,
 		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies", Args: cobra.MinimumNArgs(2),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			q := url.Values{"target": args[:1], "account": args[1:2]}
-			if len(args) > 2 {
-				q.Set("buckets", strings.Join(args[2:], ","))
-			}
-			return updateGrants(ctx, s, "targets/allow", q)
+			grant := admin.TargetGrant{TargetAccount: admin.TargetAccount{Target: args[0], Account: args[1]}, Buckets: args[2:]}
+			return session.Report(ctx, s, admin.AllowTarget, grant, formatTargetUsers)
 		}),
 	}
 }
@@ -287,17 +268,13 @@ func newTargetDenyCmd(cli *session.CLI) *cobra.Command {
 		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
 		Example: "  holdfast admin target deny orders research", Args: cobra.ExactArgs(2),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return updateGrants(ctx, s, "targets/deny", url.Values{"target": args[:1], "account": args[1:]})
+			return session.Report(ctx, s, admin.DenyTarget, admin.TargetAccount{Target: args[0], Account: args[1]}, formatTargetUsers)
 		}),
 	}
 }
 
-func updateGrants(ctx context.Context, s *session.Session, path string, query url.Values) error {
-	var updated targets.Status
-	if err := s.Client.Post(ctx, path, query, &updated); err != nil {
-		return err
-	}
-	return s.PrintResult(&updated, "Target %s can be used by %s.", updated.Name, formatGrants(updated.Allow))
+func formatTargetUsers(t *targets.Status) string {
+	return fmt.Sprintf("Target %s can be used by %s.", t.Name, formatGrants(t.Allow))
 }
 
 // formatGrants describes the accounts that can use a target.
@@ -324,11 +301,9 @@ func newTargetRemoveCmd(cli *session.CLI) *cobra.Command {
 notification configuration still refers to the target.`,
 		Example: "  holdfast admin target remove orders", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var done map[string]string
-			if err := s.Client.Post(ctx, "targets/remove", url.Values{"target": args, "force": {strconv.FormatBool(force)}}, &done); err != nil {
-				return err
-			}
-			return s.PrintResult(done, "Removed target %s.", args[0])
+			return session.Report(ctx, s, admin.RemoveTarget, admin.TargetRemoval{Target: args[0], Force: force}, func(map[string]string) string {
+				return "Removed target " + args[0] + "."
+			})
 		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "discard the target's pending events")

@@ -1,7 +1,6 @@
 package exchangecmd
 
 import (
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"testing"
@@ -25,12 +24,12 @@ func TestS3TargetCredentialsFile(t *testing.T) {
 			if err := os.WriteFile(files.credentials, []byte(row.text), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			body, err := files.marshalSecrets(&targets.Target{Kind: targets.S3})
+			var got admin.TargetSecrets
+			err := files.load(targets.S3, &got)
 			if (err == nil) != row.valid {
 				t.Fatalf("got error %v, want valid = %t", err, row.valid)
 			}
-			var got admin.TargetSecrets
-			if row.valid && (json.Unmarshal(body, &got) != nil || got.User != "access" || got.Password != "secret") {
+			if row.valid && (got.User != "access" || got.Password != "secret") {
 				t.Error("the request does not have the keys from the file")
 			}
 		})

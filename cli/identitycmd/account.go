@@ -2,11 +2,8 @@ package identitycmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
-	"net/url"
-	"strconv"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -42,28 +39,17 @@ func newAccountListCmd(cli *session.CLI) *cobra.Command {
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
 		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var all struct {
-				Accounts []admin.Account `json:"accounts"`
-			}
-			if err := s.Client.Get(ctx, "accounts", nil, &all); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(&all)
-			}
-			t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
-			for i := range all.Accounts {
-				a := &all.Accounts[i]
-				state, created := "enabled", ""
-				if a.Disabled {
-					state = "DISABLED"
+			return session.Show(ctx, s, admin.ListAccounts, admin.None{}, func(w io.Writer, all admin.AccountList) error {
+				t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
+				for _, a := range all.Accounts {
+					created := "-"
+					if !a.Created.IsZero() {
+						created = a.Created.Format(time.DateOnly)
+					}
+					t.AddRow(a.Name, a.ID, display.OrDash(a.Email), created, formatAccountState(a))
 				}
-				if !a.Created.IsZero() {
-					created = a.Created.Format(time.DateOnly)
-				}
-				t.AddRow(a.Name, a.ID, display.OrDash(a.Email), display.OrDash(created), state)
-			}
-			return t.Write(s.Out)
+				return t.Write(w)
+			})
 		}),
 	}
 }
@@ -80,7 +66,7 @@ lose it, create a new key with "holdfast admin account new-key".`,
   holdfast admin account create moved --id 123456789012`,
 		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return createRootKey(ctx, s, "accounts/create", url.Values{"name": args[:1], "email": {email}, "id": {id}})
+			return session.Report(ctx, s, admin.CreateAccount, admin.AccountSpec{Name: args[0], Email: email, ID: id}, formatRootKey)
 		}),
 	}
 	cmd.Flags().StringVar(&email, "email", "", "e-mail `address` that ACLs can use to refer to the account")
@@ -95,24 +81,14 @@ func newAccountNewKeyCmd(cli *session.CLI) *cobra.Command {
 		Example: "  holdfast admin account new-key research",
 		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return createRootKey(ctx, s, "accounts/key", url.Values{"name": args[:1]})
+			return session.Report(ctx, s, admin.CreateRootKey, admin.NameRef{Name: args[0]}, formatRootKey)
 		}),
 	}
 }
 
-// createRootKey creates an access key for an account's root user by calling the admin API at the
-// given path. It prints the account and the key.
-func createRootKey(ctx context.Context, s *session.Session, path string, args url.Values) error {
-	var created admin.NewAccount
-	if err := s.Client.Post(ctx, path, args, &created); err != nil {
-		return err
-	}
-	if s.JSON {
-		return s.PrintJSON(&created)
-	}
-	fmt.Fprintf(s.Out, "account       %s\naccount ID    %s\ncanonical ID  %s\naccess key    %s\nsecret key    %s\n",
-		created.Name, created.ID, created.Canonical, created.AccessKey, created.SecretKey)
-	return nil
+func formatRootKey(a admin.NewAccount) string {
+	return fmt.Sprintf("account       %s\naccount ID    %s\ncanonical ID  %s\naccess key    %s\nsecret key    %s",
+		a.Name, a.ID, a.Canonical, a.AccessKey, a.SecretKey)
 }
 
 func newAccountEmailCmd(cli *session.CLI) *cobra.Command {
@@ -121,7 +97,7 @@ func newAccountEmailCmd(cli *session.CLI) *cobra.Command {
 		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
 		Example: "  holdfast admin account email research research@example.com",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return updateAccount(ctx, s, url.Values{"name": args[:1], "email": args[1:]})
+			return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Email: &args[1]}, formatAccount)
 		}),
 	}
 }
@@ -131,25 +107,20 @@ func newAccountToggleCmd(cli *session.CLI, use, short string, disabled bool) *co
 		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
 		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return updateAccount(ctx, s, url.Values{"name": args, "disabled": {strconv.FormatBool(disabled)}})
+			return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Disabled: &disabled}, formatAccount)
 		}),
 	}
 }
 
-func updateAccount(ctx context.Context, s *session.Session, args url.Values) error {
-	var updated admin.Account
-	if err := s.Client.Post(ctx, "accounts/set", args, &updated); err != nil {
-		return err
+func formatAccount(a admin.Account) string {
+	return fmt.Sprintf("Account %s (%s) is %s. E-mail address: %s.", a.Name, a.ID, formatAccountState(a), display.OrDash(a.Email))
+}
+
+func formatAccountState(a admin.Account) string {
+	if a.Disabled {
+		return "DISABLED"
 	}
-	if s.JSON {
-		return s.PrintJSON(&updated)
-	}
-	state := "enabled"
-	if updated.Disabled {
-		state = "DISABLED"
-	}
-	fmt.Fprintf(s.Out, "Account %s (%s) is %s. E-mail address: %s.\n", updated.Name, updated.ID, state, display.OrDash(updated.Email))
-	return nil
+	return "enabled"
 }
 
 func newAccountDeleteCmd(cli *session.CLI) *cobra.Command {
@@ -158,20 +129,13 @@ func newAccountDeleteCmd(cli *session.CLI) *cobra.Command {
 		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
 		Example: "  holdfast admin account delete research",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			var deleted admin.Account
-			err := s.Client.Post(ctx, "accounts/delete", url.Values{"name": args}, &deleted)
-			var apiErr *session.APIError
-			if errors.As(err, &apiErr) && apiErr.Status == http.StatusNotFound {
+			err := session.Report(ctx, s, admin.DeleteAccount, admin.NameRef{Name: args[0]}, func(a admin.Account) string {
+				return fmt.Sprintf("Deleted account %s (%s).", a.Name, a.ID)
+			})
+			if session.IsNotFound(err) {
 				return fmt.Errorf(`%w; run "holdfast admin account list" to see all accounts`, err)
 			}
-			if err != nil || s.JSON {
-				if err == nil {
-					err = s.PrintJSON(&deleted)
-				}
-				return err
-			}
-			fmt.Fprintf(s.Out, "Deleted account %s (%s).\n", deleted.Name, deleted.ID)
-			return nil
+			return err
 		}),
 	}
 }

@@ -51,19 +51,17 @@ Exit status:
 		Example: `  holdfast admin oidc test token.jwt
   kubectl create token backup --namespace apps --audience holdfast | holdfast admin oidc test -`,
 		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			return cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-				token, err := readToken(args[0], cmd.InOrStdin())
-				if err != nil {
-					return err
-				}
-				var t admin.TokenTest
-				if err := s.Client.PostSecret(ctx, "oidc/test", nil, token, &t); err != nil {
-					return err
-				}
-				return printTokenTest(s, &t)
-			})(cmd, args)
-		},
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+			token, err := readToken(args[0], s.Prompt.In)
+			if err != nil {
+				return err
+			}
+			t, err := admin.TestToken.Call(ctx, s.Client, admin.Token{Text: token})
+			if err != nil {
+				return err
+			}
+			return printTokenTest(s, t)
+		}),
 	}
 }
 

@@ -113,8 +113,7 @@ func newPolicyCreateCmd(cli *session.CLI) *cobra.Command {
 				return err
 			}
 			_, created, err := s.Client.CallIAM(ctx, "CreatePolicy", url.Values{"PolicyName": args[:1], "PolicyDocument": {document}})
-			var apiErr *session.APIError
-			if errors.As(err, &apiErr) && apiErr.Code == "EntityAlreadyExists" {
+			if session.HasCode(err, "EntityAlreadyExists") {
 				arn := ""
 				if arn, err = resolvePolicyARN(ctx, s, args[0]); err == nil {
 					// leave room for the default version and the new one

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/url"
 	"time"
@@ -49,8 +48,7 @@ To find a user's ARN, run "holdfast admin user list".`,
 				return err
 			}
 			_, created, err := s.Client.CallIAM(ctx, "CreateRole", url.Values{"RoleName": args[:1], "AssumeRolePolicyDocument": {document}})
-			var apiErr *session.APIError
-			if errors.As(err, &apiErr) && apiErr.Code == "EntityAlreadyExists" {
+			if session.HasCode(err, "EntityAlreadyExists") {
 				if _, _, err := s.Client.CallIAM(ctx, "UpdateAssumeRolePolicy", url.Values{"RoleName": args[:1], "PolicyDocument": {document}}); err != nil {
 					return err
 				}

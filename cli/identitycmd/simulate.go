@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/url"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -40,15 +40,8 @@ denied.`,
 			if err != nil {
 				return err
 			}
-			var result admin.SimulationResult
-			args := url.Values{"account": {account}, "user": {user}, "action": {action}, "resource": {resource}, "context": {keys}}
-			if err := s.Client.Get(ctx, "policy/simulate", args, &result); err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(result)
-			}
-			return printSimulation(s, &result)
+			request := admin.Simulation{Account: account, User: user, Action: action, Resource: resource, Context: keys}
+			return session.Show(ctx, s, admin.Simulate, request, printSimulation)
 		}),
 	}
 	flags := cmd.Flags()
@@ -74,7 +67,7 @@ func encodeConditionKeys(pairs []string) (string, error) {
 	return string(text), err
 }
 
-func printSimulation(s *session.Session, r *admin.SimulationResult) error {
+func printSimulation(w io.Writer, r *admin.SimulationResult) error {
 	var b strings.Builder
 	line := func(label, text string) { fmt.Fprintf(&b, "%-10s %s\n", label, display.Printable(text)) }
 	decision := "denied"
@@ -102,7 +95,7 @@ func printSimulation(s *session.Session, r *admin.SimulationResult) error {
 	for _, note := range r.Notes {
 		line("note", note)
 	}
-	_, err := fmt.Fprint(s.Out, b.String())
+	_, err := fmt.Fprint(w, b.String())
 	return err
 }
 

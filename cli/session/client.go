@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"context"
 	"crypto/sha256"
 	"crypto/tls"
@@ -19,7 +20,6 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
-	"holdfast/cluster/operations"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/redact"
 	"holdfast/server"
@@ -62,6 +62,18 @@ func (e *APIError) Error() string {
 		return fmt.Sprintf("the server returned status %d", e.Status)
 	}
 	return display.Printable(e.Message + " (" + e.Code + ")")
+}
+
+// HasCode reports whether err is an APIError with the given code.
+func HasCode(err error, code string) bool {
+	e, ok := errors.AsType[*APIError](err)
+	return ok && e.Code == code
+}
+
+// IsNotFound reports whether err is an APIError with status 404.
+func IsNotFound(err error) bool {
+	e, ok := errors.AsType[*APIError](err)
+	return ok && e.Status == http.StatusNotFound
 }
 
 // isPermanent reports whether retrying the request cannot help.
@@ -113,31 +125,15 @@ func parseEndpoint(text string) (*url.URL, error) {
 	return &url.URL{Scheme: u.Scheme, Host: u.Host}, nil
 }
 
-// Status fetches the cluster status.
-func (c *Client) Status(ctx context.Context) (status operations.Status, err error) {
-	return status, c.Get(ctx, "status", nil, &status)
-}
-
-// Get sends a GET request to the admin API and decodes the JSON response into result.
-func (c *Client) Get(ctx context.Context, path string, args url.Values, result any) error {
-	return c.call(ctx, GetTimeout, http.MethodGet, path, args, result)
-}
-
-// GetSlow is like get, but uses a longer timeout for expensive queries.
-func (c *Client) GetSlow(ctx context.Context, path string, args url.Values, result any) error {
-	return c.call(ctx, postTimeout, http.MethodGet, path, args, result)
-}
-
-// Post sends a POST request to the admin API and decodes the JSON response into result. All admin
-// operations are safe to repeat, so the request may be retried on another endpoint.
-func (c *Client) Post(ctx context.Context, path string, args url.Values, result any) error {
-	return c.call(ctx, postTimeout, http.MethodPost, path, args, result)
-}
-
-func (c *Client) call(ctx context.Context, timeout time.Duration, method, path string, args url.Values, result any) error {
+// Send implements admin.Transport. It may retry the message on another endpoint.
+func (c *Client) Send(ctx context.Context, m admin.Message, result any) error {
+	timeout := GetTimeout
+	if m.Slow {
+		timeout = postTimeout
+	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return c.tryEndpoints(ctx, func(endpoint *url.URL) error { return c.callEndpoint(ctx, endpoint, method, path, args, "", result) })
+	return c.tryEndpoints(ctx, func(endpoint *url.URL) error { return c.callEndpoint(ctx, endpoint, m, result) })
 }
 
 // tryEndpoints calls fn with each endpoint in turn, until a call succeeds or fails with a permanent
@@ -163,15 +159,18 @@ func (c *Client) tryEndpoints(ctx context.Context, fn func(endpoint *url.URL) er
 }
 
 // newRequest returns a signed request to the admin API.
-func (c *Client) newRequest(ctx context.Context, endpoint *url.URL, method, path string, args url.Values, body string) (*http.Request, error) {
+func (c *Client) newRequest(ctx context.Context, endpoint *url.URL, m admin.Message) (*http.Request, error) {
+	if m.Secret != nil && endpoint.Scheme != "https" {
+		return nil, errors.New("secrets can only be sent over HTTPS: set --endpoint to https://HOST:PORT")
+	}
 	u := *endpoint
-	u.Path, u.RawQuery = admin.Prefix+path, strings.ReplaceAll(args.Encode(), "+", "%20")
+	u.Path, u.RawQuery = m.Path, strings.ReplaceAll(m.Query.Encode(), "+", "%20")
 	// an empty body becomes http.NoBody
-	r, err := http.NewRequestWithContext(ctx, method, u.String(), strings.NewReader(body))
+	r, err := http.NewRequestWithContext(ctx, m.Method, u.String(), bytes.NewReader(m.Secret))
 	if err != nil {
 		return nil, err
 	}
-	sum := sha256.Sum256([]byte(body))
+	sum := sha256.Sum256(m.Secret)
 	sigv4.Sign(r, c.Credentials, c.region, "s3", time.Now(), hex.EncodeToString(sum[:]))
 	return r, nil
 }
@@ -186,8 +185,8 @@ func (c *Client) responseError(ctx context.Context, endpoint *url.URL, status in
 	return e
 }
 
-func (c *Client) callEndpoint(ctx context.Context, endpoint *url.URL, method, path string, args url.Values, body string, result any) error {
-	r, err := c.newRequest(ctx, endpoint, method, path, args, body)
+func (c *Client) callEndpoint(ctx context.Context, endpoint *url.URL, m admin.Message, result any) error {
+	r, err := c.newRequest(ctx, endpoint, m)
 	if err != nil {
 		return err
 	}
@@ -257,23 +256,10 @@ func explainConnectionError(endpoint *url.URL, err error) error {
 	return fmt.Errorf("cannot connect to %s (check that the node is running, or set --endpoint to another node): %w", endpoint, err)
 }
 
-// PostSecret sends a POST request whose body contains a secret. It rejects endpoints that do not
-// use HTTPS.
-func (c *Client) PostSecret(ctx context.Context, path string, args url.Values, body string, result any) error {
-	ctx, cancel := context.WithTimeout(ctx, postTimeout)
-	defer cancel()
-	return c.tryEndpoints(ctx, func(endpoint *url.URL) error {
-		if endpoint.Scheme != "https" {
-			return errors.New("secrets can only be sent over HTTPS: set --endpoint to https://HOST:PORT")
-		}
-		return c.callEndpoint(ctx, endpoint, "POST", path, args, body, result)
-	})
-}
-
-// OpenStream sends a GET request to the admin API, and returns the body for the caller to close.
-func (c *Client) OpenStream(ctx context.Context, path string, args url.Values) (body io.ReadCloser, err error) {
+// OpenStream sends a message, and returns the body for the caller to close.
+func (c *Client) OpenStream(ctx context.Context, m admin.Message) (body io.ReadCloser, err error) {
 	err = c.tryEndpoints(ctx, func(endpoint *url.URL) error {
-		r, err := c.newRequest(ctx, endpoint, http.MethodGet, path, args, "")
+		r, err := c.newRequest(ctx, endpoint, m)
 		if err != nil {
 			return err
 		}

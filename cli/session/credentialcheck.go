@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/api/admin"
 	"holdfast/cluster/operations"
 )
 
@@ -41,7 +42,7 @@ func (c *Client) CheckNodeCredentials(ctx context.Context, nodes []operations.No
 			var result struct{}
 			// No release implements this path, so the request has no side effects. It returns 404
 			// for valid credentials and 403 for invalid ones.
-			err := c.callEndpoint(ctx, &url.URL{Scheme: "https", Host: n.S3}, http.MethodGet, "credentials", nil, "", &result)
+			err := c.callEndpoint(ctx, &url.URL{Scheme: "https", Host: n.S3}, admin.Message{Method: http.MethodGet, Path: admin.Prefix + "credentials"}, &result)
 			var apiErr *APIError
 			if errors.As(err, &apiErr) && apiErr.Status == http.StatusForbidden {
 				mu.Lock()

@@ -8,12 +8,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/local"
@@ -97,13 +99,14 @@ func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []stri
 }
 
 // PrintJSON prints v as one line of JSON.
-func (s *Session) PrintJSON(v any) error {
-	text, err := json.Marshal(v)
-	if err != nil {
-		return err
+func (s *Session) PrintJSON(v any) error { return json.NewEncoder(s.Out).Encode(v) }
+
+// Print prints result as JSON if --json is set, and otherwise calls printText.
+func (s *Session) Print(result any, printText func() error) error {
+	if s.JSON {
+		return s.PrintJSON(result)
 	}
-	_, err = fmt.Fprintf(s.Out, "%s\n", text)
-	return err
+	return printText()
 }
 
 // PrintResult prints the formatted message, or prints result as JSON if --json is set.
@@ -113,4 +116,25 @@ func (s *Session) PrintResult(result any, format string, args ...any) error {
 	}
 	_, err := fmt.Fprintf(s.Out, format+"\n", args...)
 	return err
+}
+
+// Show calls an endpoint and prints the response with print, or as JSON if --json is set.
+func Show[Request, Response any](
+	ctx context.Context, s *Session, e admin.Endpoint[Request, Response], request Request, print func(io.Writer, Response) error,
+) error {
+	response, err := e.Call(ctx, s.Client, request)
+	if err != nil {
+		return err
+	}
+	return s.Print(&response, func() error { return print(s.Out, response) })
+}
+
+// Report is like Show for a response that is described by a message.
+func Report[Request, Response any](
+	ctx context.Context, s *Session, e admin.Endpoint[Request, Response], request Request, message func(Response) string,
+) error {
+	return Show(ctx, s, e, request, func(w io.Writer, response Response) error {
+		_, err := fmt.Fprintln(w, message(response))
+		return err
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cluster/operations"
 	"holdfast/internal/wait"
@@ -17,7 +18,7 @@ import (
 func (s *Session) PollStatus(ctx context.Context, repeat bool, fn func(*operations.Status) (done bool, err error)) error {
 	lastMessage := ""
 	for {
-		st, err := s.Client.Status(ctx)
+		st, err := admin.GetStatus.Call(ctx, s.Client, admin.None{})
 		var apiErr *APIError
 		switch {
 		case ctx.Err() != nil && repeat:

@@ -25,7 +25,7 @@ import (
 // incomplete.
 func checkAdminCoverage(t *testing.T, calls map[string]bool) {
 	t.Helper()
-	for _, c := range adminRoutesFromSource(t) {
+	for c := range declaredAdminRoutes(t) {
 		if !calls[c] {
 			t.Errorf("add %s to adminRequests", c)
 		}

@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
@@ -111,25 +110,4 @@ func TestAttack_A12_OperationalRoutesAreListedAndProtected(t *testing.T) {
 		t.Errorf("the profiler is registered at %s", pattern)
 	}
 	checkGolden(t, "port", strings.Join(routes, "\n")+"\n")
-}
-
-// adminRoutesFromSource extracts the routes of the admin API from its source code.
-func adminRoutesFromSource(t *testing.T) []string {
-	t.Helper()
-	files, _ := filepath.Glob("../../api/admin/*.go")
-	var all []string
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil || strings.HasSuffix(file, "_test.go") || filepath.Base(file) == "actions.go" {
-			continue
-		}
-		for _, m := range regexp.MustCompile(`"((GET|POST|PUT|DELETE) [a-z/-]+)":`).FindAllStringSubmatch(string(text), -1) {
-			all = append(all, m[1])
-		}
-	}
-	slices.Sort(all)
-	if len(all) < 20 {
-		t.Fatalf("found only %d admin routes, want at least 20", len(all))
-	}
-	return all
 }

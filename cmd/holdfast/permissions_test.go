@@ -98,7 +98,7 @@ func waitForAdministrators(t *testing.T, r *servertest.Server) {
 	})
 }
 
-// A new admin route must be added to routeActions in its package.
+// A new admin route must declare its action.
 func TestEveryAdminRouteDeclaresAnAction(t *testing.T) {
 	r := servertest.New(t, 1, erasure.Scheme{}).Start(t)
 	waitForAdministrators(t, r)

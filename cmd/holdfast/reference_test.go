@@ -9,6 +9,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -19,10 +20,13 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/servercmd"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
+	"holdfast/erasure"
+	"holdfast/internal/testsupport/servertest"
 )
 
 const referencePage = "../../docs/reference.md"
@@ -40,6 +44,7 @@ func TestReferencePageIsUpToDate(t *testing.T) {
 		"size": func(file, name string) string {
 			return strings.Replace(strings.Replace(display.Bytes(evalConstant(t, file, name)), ".00", "", 1), ".0", "", 1)
 		},
+		"routes":   func() []routeRow { return routeRows(t) },
 		"refusals": func() []errorCodeRow { return errorCodeRows(t) },
 	})
 	page, err := page.ParseFiles("testdata/reference.tmpl")
@@ -192,4 +197,56 @@ func errorCodeRows(t *testing.T) (rows []errorCodeRow) {
 		return false
 	})
 	return rows
+}
+
+type routeRow struct{ Route, Params, Permission, Description string }
+
+// routeRows returns a table row for each admin route of a running server. It fails the test if an
+// endpoint is declared, but not served.
+func routeRows(t *testing.T) (rows []routeRow) {
+	t.Helper()
+	declared := declaredAdminRoutes(t)
+	for _, row := range servertest.New(t, 1, erasure.Scheme{}).Start(t).Permissions {
+		name := strings.Replace(row.Route, admin.Prefix, "", 1)
+		if name == row.Route {
+			continue
+		}
+		var params []string
+		for _, p := range row.Params {
+			params = append(params, "`"+p+"`")
+		}
+		rows = append(rows, routeRow{name, strings.Join(params, ", "), row.Permission, escapeTableCell(declared[name])})
+		delete(declared, name)
+	}
+	for name := range declared {
+		t.Errorf("%s is declared, but not served; add it to the list of routes in its file", name)
+	}
+	path := func(r routeRow) string { return strings.Fields(r.Route)[1] }
+	slices.SortStableFunc(rows, func(a, b routeRow) int { return strings.Compare(path(a), path(b)) })
+	return rows
+}
+
+// declaredAdminRoutes maps each route that package admin declares to its doc comment, without the
+// name of the variable.
+func declaredAdminRoutes(t *testing.T) map[string]string {
+	t.Helper()
+	files, _ := filepath.Glob("../../api/admin/*.go")
+	all := map[string]string{}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, m := range regexp.MustCompile(`(?m)((?:^//.*\n)*)var (\w+) = declare\("([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
+			doc, ok := strings.CutPrefix(strings.Join(strings.Fields(strings.ReplaceAll(m[1], "// ", "")), " "), m[2]+" ")
+			if !ok || all[m[3]] != "" {
+				t.Fatalf("%s must have a unique route, and a doc comment that starts with its name", m[2])
+			}
+			all[m[3]] = strings.ToUpper(doc[:1]) + doc[1:]
+		}
+	}
+	if len(all) < 20 {
+		t.Fatalf("found only %d admin routes, want at least 20", len(all))
+	}
+	return all
 }

@@ -92,7 +92,8 @@ func isConstantInitializer(e ast.Expr) bool {
 	case *ast.CallExpr:
 		switch name := exprString(e.Fun); {
 		case strings.HasPrefix(name, "regexp.MustCompile"), strings.HasPrefix(name, "crc32.MakeTable"), strings.HasPrefix(name, "crc64.MakeTable"),
-			strings.HasPrefix(name, "strings.NewReplacer"), strings.HasPrefix(name, "netip.MustParse"), name == "[]byte", name == "template.Must":
+			strings.HasPrefix(name, "strings.NewReplacer"), strings.HasPrefix(name, "netip.MustParse"), name == "[]byte", name == "template.Must",
+			name == "declare": // an endpoint of api/admin
 			return true
 		default:
 			_, literal := e.Fun.(*ast.FuncLit) // an immediately invoked function literal
