@@ -55,19 +55,7 @@ func ListAccess(r *Request, p *Policies, bucket string) []Access {
 // keyPattern returns the part of a resource pattern that follows the bucket name and matches object
 // keys.
 func (p pattern) keyPattern(e *env) string {
-	tokens, _ := e.expandVariables(p.tokens, nil)
-	var text strings.Builder
-	for _, t := range tokens {
-		switch t.kind {
-		case literal:
-			text.WriteString(t.text)
-		case anyOne:
-			text.WriteByte('?')
-		case anyRun:
-			text.WriteByte('*')
-		}
-	}
-	if _, keys, ok := strings.Cut(text.String(), "/"); ok {
+	if _, keys, ok := strings.Cut(p.expand(e, "?", "*"), "/"); ok {
 		return keys
 	}
 	return "*"

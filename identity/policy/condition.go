@@ -172,7 +172,7 @@ func parseOperator(name string) (c condition, ok bool) {
 }
 
 func (r Rules) parseValues(c *condition, n node, allowVariables bool) error {
-	texts, ok := n.scalarValues()
+	texts, ok := n.texts(jsonString, jsonScalar)
 	if !ok {
 		return r.newError(faultSyntax, c.keyText, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": the value must be a string, a number, a Boolean, or a list of these")
 	}

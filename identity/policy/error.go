@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -91,28 +92,16 @@ var s3Messages = [...]string{
 	faultTooMany:       "Invalid policy syntax.",
 }
 
-// iamMessages holds the error messages that IAM returns.
-var iamMessages = [...]string{
-	faultNotJSON:       "Syntax errors in policy.",
-	faultJSON:          "Syntax errors in policy.",
-	faultSyntax:        "Syntax errors in policy.",
-	faultUnknown:       "Syntax errors in policy.",
-	faultVersion:       "Syntax errors in policy.",
-	faultMissing:       "Syntax errors in policy.",
-	faultEmpty:         "Syntax errors in policy.",
-	faultEffect:        "Syntax errors in policy.",
-	faultDuplicateSid:  "Statement IDs (SID) in a single policy must be unique.",
-	faultSid:           "Statement IDs (SID) must be alpha-numeric. Check that your input satisfies the regular expression [0-9A-Za-z]*",
-	faultPrincipal:     "Invalid principal in policy: %s",
-	faultAction:        "Actions/Conditions must be prefaced by a vendor, e.g., iam, sdb, ec2, etc.",
-	faultResource:      "Resource %s must be in ARN format or \"*\".",
-	faultOperator:      "Syntax errors in policy.",
-	faultKey:           "Actions/Conditions must be prefaced by a vendor, e.g., iam, sdb, ec2, etc.",
-	faultAddress:       "Syntax errors in policy.",
-	faultValue:         "Syntax errors in policy.",
-	faultActionApplies: "Syntax errors in policy.",
-	faultKeyApplies:    "Syntax errors in policy.",
-	faultTooMany:       "Syntax errors in policy.",
+const iamSyntaxError = "Syntax errors in policy."
+
+// iamMessages holds the error messages that IAM returns. For other faults, it returns iamSyntaxError.
+var iamMessages = map[fault]string{
+	faultDuplicateSid: "Statement IDs (SID) in a single policy must be unique.",
+	faultSid:          "Statement IDs (SID) must be alpha-numeric. Check that your input satisfies the regular expression [0-9A-Za-z]*",
+	faultPrincipal:    "Invalid principal in policy: %s",
+	faultAction:       "Actions/Conditions must be prefaced by a vendor, e.g., iam, sdb, ec2, etc.",
+	faultResource:     "Resource %s must be in ARN format or \"*\".",
+	faultKey:          "Actions/Conditions must be prefaced by a vendor, e.g., iam, sdb, ec2, etc.",
 }
 
 // maxQuotedLen is the maximum length in bytes of a document excerpt in an error message.
@@ -132,7 +121,7 @@ func quoted(text string) string { return `"` + truncate(text) + `"` }
 // messages quote. The cause explains what is wrong and how to fix it.
 func (r Rules) newError(f fault, subject, cause string) error {
 	subject = truncate(subject)
-	code, message := CodeMalformedPolicyDocument, iamMessages[f]
+	code, message := CodeMalformedPolicyDocument, cmp.Or(iamMessages[f], iamSyntaxError)
 	switch {
 	case r.Kind == Bucket:
 		code, message = CodeMalformedPolicy, s3Messages[f]
@@ -141,7 +130,7 @@ func (r Rules) newError(f fault, subject, cause string) error {
 	case r.Kind == Trust && f == faultJSON:
 		message = s3Messages[f]
 	}
-	return &Error{Code: code, Message: fillTemplate(message, subject), Cause: cause}
+	return &Error{Code: code, Message: strings.Replace(message, "%s", subject, 1), Cause: cause}
 }
 
 // withStatementLocation prefixes the error's Cause with the statement's 1-based number and its Sid.
@@ -168,16 +157,7 @@ func missingElementMessage(k Kind, element string) string {
 	case element == "Principal" && k == Trust:
 		return "Missing required field Principal"
 	}
-	return "Syntax errors in policy."
-}
-
-func fillTemplate(template, arg string) string {
-	for i := 0; i+1 < len(template); i++ {
-		if template[i] == '%' && template[i+1] == 's' {
-			return template[:i] + arg + template[i+2:]
-		}
-	}
-	return template
+	return iamSyntaxError
 }
 
 // errTooLarge returns the error for a document that exceeds limit bytes, excluding white space.

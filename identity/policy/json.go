@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"unicode/utf8"
 )
@@ -91,10 +92,7 @@ func decodeValue(d *json.Decoder, depth int) (node, error) {
 	case json.Number:
 		return node{typ: jsonScalar, text: t.String()}, nil
 	case bool:
-		if t {
-			return node{typ: jsonScalar, text: "true"}, nil
-		}
-		return node{typ: jsonScalar, text: "false"}, nil
+		return node{typ: jsonScalar, text: strconv.FormatBool(t)}, nil
 	case json.Delim:
 		if depth++; depth > maxDepth {
 			return node{}, errTooDeep
@@ -143,41 +141,21 @@ func decodeObject(d *json.Decoder, depth int) (node, error) {
 	return n, err
 }
 
-// stringValues returns the values of a string or an array of strings.
-func (n node) stringValues() ([]string, bool) {
-	switch n.typ {
-	case jsonString:
-		return []string{n.text}, true
-	case jsonArray:
-		all := make([]string, 0, len(n.items))
-		for _, i := range n.items {
-			if i.typ != jsonString {
-				return nil, false
-			}
-			all = append(all, i.text)
-		}
-		return all, true
+// texts returns the text of a value, or of each element of an array. It reports false if one of them
+// does not have one of the given types.
+func (n node) texts(types ...jsonType) ([]string, bool) {
+	items := []node{n}
+	if n.typ == jsonArray {
+		items = n.items
 	}
-	return nil, false
-}
-
-// scalarValues returns the text of a string, number or Boolean. For an array of such values, it
-// returns the text of each element.
-func (n node) scalarValues() ([]string, bool) {
-	switch n.typ {
-	case jsonString, jsonScalar:
-		return []string{n.text}, true
-	case jsonArray:
-		all := make([]string, 0, len(n.items))
-		for _, i := range n.items {
-			if i.typ != jsonString && i.typ != jsonScalar {
-				return nil, false
-			}
-			all = append(all, i.text)
+	all := make([]string, 0, len(items))
+	for _, item := range items {
+		if !slices.Contains(types, item.typ) {
+			return nil, false
 		}
-		return all, true
+		all = append(all, item.text)
 	}
-	return nil, false
+	return all, true
 }
 
 // describe formats the value for an error message.

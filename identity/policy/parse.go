@@ -230,19 +230,10 @@ func (r Rules) parsePrincipalElement(s *statement, principal, notPrincipal *node
 }
 
 func (r Rules) parseActions(s *statement, actionNode, notActionNode *node) error {
-	name := "Action"
-	if notActionNode != nil {
-		actionNode, name, s.notAction = notActionNode, "NotAction", true
-	}
-	if actionNode == nil {
-		return r.newError(faultMissing, "Action", "Action is missing")
-	}
-	texts, ok := actionNode.stringValues()
-	switch {
-	case !ok:
-		return r.newError(faultSyntax, name, name+" must be a string or a list of strings")
-	case len(texts) == 0:
-		return r.newError(faultEmpty, "Action", name+" is empty")
+	s.notAction = notActionNode != nil
+	texts, err := r.parseList("Action", actionNode, notActionNode)
+	if err != nil {
+		return err
 	}
 	for _, text := range texts {
 		a := action{text: text}
@@ -263,19 +254,10 @@ func (r Rules) parseResources(s *statement, resourceNode, notResourceNode *node,
 		s.anyResource = true
 		return nil
 	}
-	name := "Resource"
-	if notResourceNode != nil {
-		resourceNode, name, s.notResource = notResourceNode, "NotResource", true
-	}
-	if resourceNode == nil {
-		return r.newError(faultMissing, "Resource", "Resource is missing")
-	}
-	texts, ok := resourceNode.stringValues()
-	switch {
-	case !ok:
-		return r.newError(faultSyntax, name, name+" must be a string or a list of strings")
-	case len(texts) == 0:
-		return r.newError(faultEmpty, "Resource", name+" is empty")
+	s.notResource = notResourceNode != nil
+	texts, err := r.parseList("Resource", resourceNode, notResourceNode)
+	if err != nil {
+		return err
 	}
 	for _, text := range texts {
 		one, err := r.parseResource(text, allowVariables)
@@ -285,4 +267,23 @@ func (r Rules) parseResources(s *statement, resourceNode, notResourceNode *node,
 		s.resources = append(s.resources, one)
 	}
 	return nil
+}
+
+// parseList returns the strings of a required element, such as Action, or of its negated form.
+func (r Rules) parseList(element string, n, negated *node) ([]string, error) {
+	name := element
+	if negated != nil {
+		n, name = negated, "Not"+element
+	}
+	if n == nil {
+		return nil, r.newError(faultMissing, element, element+" is missing")
+	}
+	texts, ok := n.texts(jsonString)
+	switch {
+	case !ok:
+		return nil, r.newError(faultSyntax, name, name+" must be a string or a list of strings")
+	case len(texts) == 0:
+		return nil, r.newError(faultEmpty, element, name+" is empty")
+	}
+	return texts, nil
 }

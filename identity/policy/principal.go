@@ -103,7 +103,7 @@ func (r Rules) parsePrincipals(n node, negated bool) (*principals, error) {
 		return nil, r.newError(faultPrincipal, quoted(n.text), `Principal must be "*" or an object such as {"AWS": …}`)
 	}
 	for _, m := range n.members {
-		names, ok := m.value.stringValues()
+		names, ok := m.value.texts(jsonString)
 		if !ok {
 			return nil, r.newError(faultPrincipal, quoted(m.name), "Principal, "+truncate(m.name)+": the value must be a string or a list of strings")
 		}

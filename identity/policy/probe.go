@@ -93,7 +93,11 @@ func (p pattern) exampleKey(e *env) string {
 }
 
 // example returns a string that the pattern matches.
-func (p pattern) example(e *env) string {
+func (p pattern) example(e *env) string { return p.expand(e, "x", "") }
+
+// expand returns the pattern's text with the values of its variables, and with one in place of each
+// "?" and run in place of each "*".
+func (p pattern) expand(e *env, one, run string) string {
 	tokens, _ := e.expandVariables(p.tokens, nil)
 	var text strings.Builder
 	for _, t := range tokens {
@@ -101,7 +105,9 @@ func (p pattern) example(e *env) string {
 		case literal:
 			text.WriteString(t.text)
 		case anyOne:
-			text.WriteByte('x')
+			text.WriteString(one)
+		case anyRun:
+			text.WriteString(run)
 		}
 	}
 	return text.String()

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"time"
@@ -44,12 +45,7 @@ type Resource struct {
 	ObjectOwner string
 }
 
-func (r *Resource) owner() string {
-	if r.ObjectOwner != "" {
-		return r.ObjectOwner
-	}
-	return r.BucketOwner
-}
+func (r *Resource) owner() string { return cmp.Or(r.ObjectOwner, r.BucketOwner) }
 
 // s3Prefix is the prefix of all bucket and object ARNs.
 const s3Prefix = "arn:aws:s3:::"

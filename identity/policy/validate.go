@@ -18,7 +18,7 @@ func (r Rules) validateAction(a action) error {
 	}
 	vendor, _, _ := strings.Cut(a.text, ":")
 	if a.text != "*" && strings.Trim(vendor, "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-.") != "" {
-		return &Error{CodeMalformedPolicyDocument, fillTemplate("Vendor %s is not valid", truncate(vendor)), "Action is " + quoted(a.text)}
+		return &Error{CodeMalformedPolicyDocument, "Vendor " + truncate(vendor) + " is not valid", "Action is " + quoted(a.text)}
 	}
 	if r.Kind == Trust && !strings.EqualFold(vendor, "sts") {
 		return &Error{CodeMalformedPolicyDocument, "AssumeRole policy may only specify STS AssumeRole actions.", "Action is " + quoted(a.text) + "; the allowed actions are sts:AssumeRole, sts:AssumeRoleWithWebIdentity and sts:TagSession"}

@@ -3,6 +3,7 @@ package sigv4
 import (
 	"bufio"
 	"errors"
+	"strconv"
 	"strings"
 )
 
@@ -66,23 +67,8 @@ func (c *chunkReader) readLine() (string, error) {
 
 // parseChunkSize parses a hexadecimal chunk size.
 func parseChunkSize(s string) (int64, error) {
-	if len(s) == 0 || len(s) > maxHexSize {
-		return 0, malformedChunk()
-	}
-	var n uint64
-	for i := 0; i < len(s); i++ {
-		d := toLowerASCII(s[i])
-		switch {
-		case '0' <= d && d <= '9':
-			d -= '0'
-		case 'a' <= d && d <= 'f':
-			d -= 'a' - 10
-		default:
-			return 0, malformedChunk()
-		}
-		n = n<<4 | uint64(d)
-	}
-	if int64(n) < 0 {
+	n, err := strconv.ParseUint(s, 16, 63)
+	if err != nil || len(s) > maxHexSize {
 		return 0, malformedChunk()
 	}
 	return int64(n), nil

@@ -22,9 +22,9 @@ func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 	case f.Algorithm != algorithm:
 		return Identity{}, invalidArgument("X-Amz-Algorithm only supports \"AWS4-HMAC-SHA256\"", "x-amz-algorithm")
 	case !a.parseCredential(f.Credential):
-		return Identity{}, queryMalformed("Error parsing the X-Amz-Credential parameter; the Credential is mal-formed; expecting \"<YOUR-AKID>/YYYYMMDD/REGION/SERVICE/aws4_request\".", argCredential)
+		return Identity{}, queryMalformed("Error parsing the X-Amz-Credential parameter; "+msgCredential, argCredential)
 	case !a.parseDate(f.Date):
-		return Identity{}, queryMalformed("X-Amz-Date must be in the ISO8601 Long Format \"yyyyMMdd'T'HHmmss'Z'\"", "X-Amz-Date")
+		return Identity{}, queryMalformed(msgQueryDate, argDate)
 	case !a.parseSignature(f.Signature):
 		return Identity{}, signatureMismatch()
 	case len(f.Token) > maxTokenLen:
