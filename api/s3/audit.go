@@ -52,6 +52,9 @@ func (s *Server) writeAuditEntry(c *call, e *audit.Entry) error {
 	}
 }
 
+// responseHeader returns the first value of a response header. The name is not canonicalized.
+func responseHeader(h http.Header, name string) string { return params.First(h[name]) }
+
 // maxAuditNameBytes limits the total size of the keys and version IDs in one audit entry. Objects
 // beyond the limit go into additional entries. The limit keeps an entry below the 1 MB that audit
 // targets accept, even if JSON escaping expands the strings by a factor of six.
@@ -60,8 +63,10 @@ const maxAuditNameBytes = 64 << 10
 func (c *call) auditEntry() *audit.Entry {
 	took, h := time.Since(c.start), c.w.Header()
 	api := &audit.API{
-		Name: c.route.op, Bucket: kind.TruncateMessage(c.bucket, object.MaxKeyLen), Object: kind.TruncateMessage(c.key, object.MaxKeyLen), VersionID: params.First(h["x-amz-version-id"]), DeleteMarker: params.First(h["x-amz-delete-marker"]) == "true",
-		Status: http.StatusText(c.w.status), StatusCode: c.w.status, Received: c.body.BytesRead.Load(), Sent: c.w.out, Took: audit.Duration(took), TookNS: audit.Nanoseconds(took),
+		Name: c.route.op, Bucket: kind.TruncateMessage(c.bucket, object.MaxKeyLen), Object: kind.TruncateMessage(c.key, object.MaxKeyLen),
+		VersionID: responseHeader(h, "x-amz-version-id"), DeleteMarker: responseHeader(h, "x-amz-delete-marker") == "true",
+		Status: http.StatusText(c.w.status), StatusCode: c.w.status, Received: c.body.BytesRead.Load(), Sent: c.w.out,
+		Took: audit.Duration(took), TookNS: audit.Nanoseconds(took),
 	}
 	api.Removed = c.route.op == "DeleteObject" && c.query.Has("versionId") && c.w.status == http.StatusNoContent
 	if api.VersionID == "" {

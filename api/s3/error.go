@@ -68,8 +68,10 @@ func (c *call) encodeError(apiErr s3err.Response, err error) *xmlio.Writer {
 			return err == nil
 		},
 	}
-	if source, err := params.ParseCopySource(c.header(params.HeaderCopySource)); err == nil {
-		failed.Source = source
+	if header := c.header(params.HeaderCopySource); header != "" {
+		if source, err := params.ParseCopySource(header); err == nil {
+			failed.Source = source
+		}
 	}
 	return doc.Encode(func(x *xmlio.Writer) { failed.WriteDetails(x, err) })
 }

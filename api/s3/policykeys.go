@@ -209,6 +209,9 @@ func queryConditionKey(q params.Query, name, prefixOverride string) []string {
 // copySourceConditionKey returns the decoded copy source with and without a leading slash, because
 // policies use both forms.
 func copySourceConditionKey(header string) []string {
+	if header == "" {
+		return nil
+	}
 	src, err := params.ParseCopySource(header)
 	if err != nil {
 		return nil
