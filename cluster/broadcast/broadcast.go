@@ -216,21 +216,14 @@ func (b *Broadcaster) otherNodes() (nodes []cluster.NodeView) {
 
 // callAll runs call concurrently for every other live node and returns the joined errors.
 func (b *Broadcaster) callAll(ctx context.Context, call func(context.Context, grpc.ClientConnInterface) error) error {
-	nodes := b.otherNodes()
-	errs := make([]error, len(nodes))
-	var wg sync.WaitGroup
-	for i, n := range nodes {
-		if !n.Alive {
-			continue
+	live := slices.DeleteFunc(b.otherNodes(), func(n cluster.NodeView) bool { return !n.Alive })
+	var errs []error
+	for _, r := range rpc.CallAll(ctx, live, callTimeout, func(ctx context.Context, n cluster.NodeView) (any, error) {
+		return nil, call(ctx, b.cfg.Dialer.Conn(n.PeerAddress))
+	}) {
+		if r.Err != nil {
+			errs = append(errs, fmt.Errorf("broadcast: call node %s: %w", r.Peer.ID, r.Err))
 		}
-		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, callTimeout)
-			defer cancel()
-			if err := call(ctx, b.cfg.Dialer.Conn(n.PeerAddress)); err != nil {
-				errs[i] = fmt.Errorf("broadcast: call node %s: %w", n.ID, err)
-			}
-		})
 	}
-	wg.Wait()
 	return errors.Join(errs...)
 }

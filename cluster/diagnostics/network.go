@@ -99,7 +99,7 @@ func pingMethod() method[[]string, []LinkResult] {
 			var samples []time.Duration
 			for err == nil && !peer.view.Local && len(samples) < pingCount {
 				start := time.Now()
-				if _, err = n.invoke(ctx, peer, methodDiscard, nil); err == nil {
+				if err = n.discard(ctx, peer, nil); err == nil {
 					samples = append(samples, time.Since(start))
 				}
 			}
@@ -128,7 +128,7 @@ func sendMethod() method[sendRequest, int64] {
 		for range messagesInFlight {
 			senders.Go(func() error {
 				for size := minMessageSize; size == minMessageSize || time.Since(start) < q.Duration; size = min(2*size, maxMessageSize) {
-					if _, err := n.invoke(ctx, peer, methodDiscard, payload[:size]); err != nil {
+					if err := n.discard(ctx, peer, payload[:size]); err != nil {
 						return err
 					}
 					sent.Add(int64(size))

@@ -2,7 +2,6 @@ package diagnostics
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"sync"
 	"time"
@@ -30,34 +29,15 @@ type method[Q, A any] struct {
 
 // Register adds the service to a server. Any node of the cluster may call it.
 func (n *Node) Register(server *rpc.Server) error {
-	desc := &grpc.ServiceDesc{ServiceName: service, HandlerType: (*any)(nil), Methods: []grpc.MethodDesc{
+	return server.HandleForMembers(service, n,
 		leaseMethod().descriptor(), cpuMethod().descriptor(), drivesMethod().descriptor(), pingMethod().descriptor(),
 		sendMethod().descriptor(), objectsMethod().descriptor(), collectMethod().descriptor(),
 		rpc.Unary(methodDiscard, func(*Node, context.Context, *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
 			return &wrapperspb.BytesValue{}, nil
-		}),
-	}}
-	roles := map[string]rpc.Roles{}
-	for _, m := range desc.Methods {
-		roles[m.MethodName] = rpc.Members
-	}
-	return server.Handle(desc, n, roles)
+		}))
 }
 
-func (m method[Q, A]) descriptor() grpc.MethodDesc {
-	return rpc.Unary(m.name, func(n *Node, ctx context.Context, message *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
-		var request Q
-		if err := json.Unmarshal(message.Value, &request); err != nil {
-			return nil, kind.Wrap(kind.InvalidArgument, err, "diagnostics: %s", m.name)
-		}
-		response, err := m.run(n, ctx, request)
-		if err != nil {
-			return nil, err
-		}
-		text, err := json.Marshal(response)
-		return wrapperspb.Bytes(text), err
-	})
-}
+func (m method[Q, A]) descriptor() grpc.MethodDesc { return rpc.UnaryJSON(m.name, m.run) }
 
 // call runs the method on a node, which may be the local node.
 func (m method[Q, A]) call(ctx context.Context, n *Node, target member, timeout time.Duration, request Q) (response A, err error) {
@@ -66,22 +46,21 @@ func (m method[Q, A]) call(ctx context.Context, n *Node, target member, timeout 
 	if target.view.Local {
 		return m.run(n, ctx, request)
 	}
-	text, err := json.Marshal(request)
-	if err == nil {
-		text, err = n.invoke(ctx, target, m.name, text)
+	if !target.isReachable() {
+		return response, rpc.ErrNotSent
 	}
-	if err == nil {
-		err = json.Unmarshal(text, &response)
-	}
-	return response, err
+	return rpc.CallJSON[A](ctx, n.cfg.Dial(target.view.PeerAddress), "/"+service+"/"+m.name, request)
 }
 
-func (n *Node) invoke(ctx context.Context, target member, name string, request []byte) ([]byte, error) {
-	if !target.view.Alive || target.view.PeerAddress == "" {
-		return nil, rpc.ErrNotSent
+func (m member) isReachable() bool { return m.view.Alive && m.view.PeerAddress != "" }
+
+// discard sends a payload to another node.
+func (n *Node) discard(ctx context.Context, target member, payload []byte) error {
+	if !target.isReachable() {
+		return rpc.ErrNotSent
 	}
-	response, err := rpc.Call[wrapperspb.BytesValue](ctx, n.cfg.Dial(target.view.PeerAddress), "/"+service+"/"+name, wrapperspb.Bytes(request))
-	return response.GetValue(), err
+	_, err := rpc.Call[wrapperspb.BytesValue](ctx, n.cfg.Dial(target.view.PeerAddress), "/"+service+"/"+methodDiscard, wrapperspb.Bytes(payload))
+	return err
 }
 
 // describeFailure returns the reason to report for a failed call, or "" if err is nil.

@@ -104,8 +104,6 @@ const (
 	logInterval = 10 * time.Second
 	// repeatLogInterval is the time before an unchanged message is logged again.
 	repeatLogInterval = time.Minute
-	// maxConcurrentCalls is the maximum number of concurrent RPCs.
-	maxConcurrentCalls = 16
 	// maxAddresses limits the number of addresses that this node contacts, because peers can report
 	// any number of them.
 	maxAddresses = 1024

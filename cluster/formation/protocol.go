@@ -11,9 +11,8 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	"holdfast/internal/id"
+	"holdfast/internal/rpc"
 	"holdfast/proto/formpb"
 )
 
@@ -111,17 +110,10 @@ func (pa *Participant) sendHellos(ctx context.Context) {
 // forEachAddress runs the given function for every address, with limited concurrency. Each call has
 // a timeout of callTimeout.
 func forEachAddress(ctx context.Context, addresses []string, call func(ctx context.Context, address string)) {
-	var g errgroup.Group
-	g.SetLimit(maxConcurrentCalls)
-	for _, a := range addresses {
-		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, callTimeout)
-			defer cancel()
-			call(ctx, a)
-			return nil
-		})
-	}
-	_ = g.Wait()
+	rpc.CallAll(ctx, addresses, callTimeout, func(ctx context.Context, address string) (any, error) {
+		call(ctx, address)
+		return nil, nil
+	})
 }
 
 // step performs the next protocol action for the current phase.

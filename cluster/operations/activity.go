@@ -5,7 +5,6 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"holdfast/cluster"
@@ -58,18 +57,14 @@ func (o *Operator) Activity(ctx context.Context) Activity {
 	if i := slices.IndexFunc(nodes, func(n cluster.NodeView) bool { return n.ID == o.cfg.Node }); i >= 0 {
 		histories[0].name = cmp.Or(nodes[i].Name, histories[0].name)
 	}
-	var mu sync.Mutex
 	var missing []string
-	forEachNode(ctx, o.otherLiveNodes(), func(ctx context.Context, _ int, n *cluster.NodeView) {
-		samples, err := callNode[[]telemetry.Sample](ctx, o, n, methodHistory, emptyMessage{})
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil {
-			missing = append(missing, n.Name)
-			return
+	for _, r := range callNodes[[]telemetry.Sample](ctx, o, o.otherLiveNodes(), methodHistory, emptyMessage{}, nil) {
+		if r.Err != nil {
+			missing = append(missing, r.Peer.Name)
+		} else {
+			histories = append(histories, nodeHistory{displayName(r.Peer), r.Value})
 		}
-		histories = append(histories, nodeHistory{cmp.Or(n.Name, n.ID.String()[:shortIDLen]), samples})
-	})
+	}
 	a := combineHistories(histories)
 	a.Missing = slices.Sorted(slices.Values(missing))
 	return a

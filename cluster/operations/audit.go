@@ -6,12 +6,12 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"sync"
 	"time"
 
 	"holdfast/cluster"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
+	"holdfast/internal/rpc"
 	"holdfast/proto/metapb"
 )
 
@@ -51,20 +51,20 @@ func (o *Operator) Audit(ctx context.Context, filter audit.Filter) (AuditPage, e
 		}
 		all = append(all, found)
 	}
-	var mu sync.Mutex
-	forEachNodeWithTimeout(ctx, o.otherLiveNodes(), auditTimeout, func(ctx context.Context, _ int, n *cluster.NodeView) {
-		found, err := callNode[audit.SearchResult](ctx, o, n, methodAudit, filter)
-		mu.Lock()
-		defer mu.Unlock()
-		if kind.Is(err, kind.NotFound) {
-			disabled = append(disabled, cmp.Or(n.Name, n.ID.String()))
+	search := func(ctx context.Context, n *cluster.NodeView) (audit.SearchResult, error) {
+		return callNode[audit.SearchResult](ctx, o, n, methodAudit, filter)
+	}
+	for _, r := range rpc.CallAll(ctx, o.otherLiveNodes(), auditTimeout, search) {
+		name := cmp.Or(r.Peer.Name, r.Peer.ID.String())
+		if kind.Is(r.Err, kind.NotFound) {
+			disabled = append(disabled, name)
 		}
-		if err != nil || filter.WasIgnoredIn(&found) { // the node is down, runs an older release, or has no audit log
-			missing = append(missing, cmp.Or(n.Name, n.ID.String()))
-			return
+		if r.Err != nil || filter.WasIgnoredIn(&r.Value) { // the node is down, runs an older release, or has no audit log
+			missing = append(missing, name)
+		} else {
+			all = append(all, r.Value)
 		}
-		all = append(all, found)
-	})
+	}
 	for _, n := range o.cfg.Layout.View().Nodes {
 		if !n.Alive && !n.Local && n.ID != o.cfg.Node && !n.Removed && n.State != metapb.Node_GONE {
 			missing = append(missing, cmp.Or(n.Name, n.ID.String()))

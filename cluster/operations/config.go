@@ -108,8 +108,6 @@ const (
 	nodeTimeout = 3 * time.Second
 	// layoutWaitTimeout is how long to wait for a change to appear in this node's View.
 	layoutWaitTimeout = 3 * time.Second
-	// maxConcurrentCalls is the maximum number of nodes queried concurrently.
-	maxConcurrentCalls = 32
 	// maxAttempts limits the number of times that a change is attempted if it conflicts with
 	// concurrent changes.
 	maxAttempts = 5

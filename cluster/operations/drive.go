@@ -211,7 +211,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 		return Change{}, nodeRemovedError()
 	}
 	var drive id.Drive
-	if n.Local || n.ID == o.cfg.Node {
+	if o.isLocal(n) {
 		drive, err = o.addLocalDrive(ctx, path)
 	} else {
 		var a addDriveResponse

@@ -2,15 +2,12 @@ package operations
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"holdfast/cluster"
 	"holdfast/cluster/keyring"
@@ -22,9 +19,7 @@ import (
 	"holdfast/internal/trace"
 )
 
-// service is the name of the gRPC service. Its requests and responses are JSON wrapped in a
-// BytesValue. JSON is used because the messages are small and infrequent, and their fields change
-// often.
+// service is the name of the gRPC service. Its messages are JSON; see rpc.UnaryJSON.
 const service = "holdfast.Operate"
 
 // RPC method names.
@@ -66,108 +61,75 @@ func (s *Service) Attach(o *Operator) { s.operator.Store(o) }
 
 // Register adds the service to a server. Any node of the cluster may call the service.
 func (s *Service) Register(server *rpc.Server) error {
-	desc := &grpc.ServiceDesc{
-		ServiceName: service,
-		HandlerType: (*any)(nil),
-		Methods: []grpc.MethodDesc{
-			jsonMethod(methodProgress, func(o *Operator, _ context.Context, _ *emptyMessage) (Progress, error) { return o.Progress(), nil }),
-			jsonMethod(methodScrub, func(o *Operator, _ context.Context, q *scrubRequest) (emptyMessage, error) {
-				return emptyMessage{}, o.startLocalScrub(*q)
-			}),
-			jsonMethod(methodKick, func(o *Operator, _ context.Context, _ *emptyMessage) (emptyMessage, error) {
-				return emptyMessage{}, o.triggerLocalRebalance()
-			}),
-			jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *directoryRequest) (addDriveResponse, error) {
-				d, err := o.addLocalDrive(ctx, q.Path)
-				return addDriveResponse{d}, err
-			}),
-			jsonMethod(methodPlace, func(o *Operator, _ context.Context, q *directoryRequest) (Location, error) {
-				return o.locateLocal(q.Path)
-			}),
-			jsonMethod(methodHistory, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Sample, error) {
-				return o.localHistory(), nil
-			}),
-			jsonMethod(methodReplicas, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.ReplicationStats, error) {
-				return o.localReplicationStats(), nil
-			}),
-			jsonMethod(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.SearchResult, error) {
-				return o.searchLocalAudit(f)
-			}),
-			jsonMethod(methodTrace, func(o *Operator, ctx context.Context, q *tracePoll) (tracePollResponse, error) {
-				return o.traceSessions.poll(ctx, o.cfg.Traces, q)
-			}),
-			jsonMethod(methodRecent, func(o *Operator, _ context.Context, q *trace.Query) (RecentRequests, error) {
-				return o.localRecentRequests(q), nil
-			}),
-			jsonMethod(methodSecret, func(o *Operator, ctx context.Context, _ *emptyMessage) (keyring.State, error) {
-				return o.localSecretState(ctx)
-			}),
-		},
-	}
-	roles := map[string]rpc.Roles{}
-	for _, m := range desc.Methods {
-		roles[m.MethodName] = rpc.Members
-	}
-	return server.Handle(desc, s, roles)
+	return server.HandleForMembers(service, s,
+		jsonMethod(methodProgress, func(o *Operator, _ context.Context, _ *emptyMessage) (Progress, error) { return o.Progress(), nil }),
+		jsonMethod(methodScrub, func(o *Operator, _ context.Context, q *scrubRequest) (emptyMessage, error) {
+			return emptyMessage{}, o.startLocalScrub(*q)
+		}),
+		jsonMethod(methodKick, func(o *Operator, _ context.Context, _ *emptyMessage) (emptyMessage, error) {
+			return emptyMessage{}, o.triggerLocalRebalance()
+		}),
+		jsonMethod(methodAddDrive, func(o *Operator, ctx context.Context, q *directoryRequest) (addDriveResponse, error) {
+			d, err := o.addLocalDrive(ctx, q.Path)
+			return addDriveResponse{d}, err
+		}),
+		jsonMethod(methodPlace, func(o *Operator, _ context.Context, q *directoryRequest) (Location, error) {
+			return o.locateLocal(q.Path)
+		}),
+		jsonMethod(methodHistory, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.Sample, error) {
+			return o.localHistory(), nil
+		}),
+		jsonMethod(methodReplicas, func(o *Operator, _ context.Context, _ *emptyMessage) ([]telemetry.ReplicationStats, error) {
+			return o.localReplicationStats(), nil
+		}),
+		jsonMethod(methodAudit, func(o *Operator, _ context.Context, f *audit.Filter) (audit.SearchResult, error) {
+			return o.searchLocalAudit(f)
+		}),
+		jsonMethod(methodTrace, func(o *Operator, ctx context.Context, q *tracePoll) (tracePollResponse, error) {
+			return o.traceSessions.poll(ctx, o.cfg.Traces, q)
+		}),
+		jsonMethod(methodRecent, func(o *Operator, _ context.Context, q *trace.Query) (RecentRequests, error) {
+			return o.localRecentRequests(q), nil
+		}),
+		jsonMethod(methodSecret, func(o *Operator, ctx context.Context, _ *emptyMessage) (keyring.State, error) {
+			return o.localSecretState(ctx)
+		}),
+	)
 }
 
-// jsonMethod returns a gRPC method descriptor for a handler with a JSON request and response.
+// jsonMethod describes a method of the Operator that is attached to the Service.
 func jsonMethod[Q, A any](name string, handler func(*Operator, context.Context, *Q) (A, error)) grpc.MethodDesc {
-	return rpc.Unary(name, func(s *Service, ctx context.Context, q *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
+	return rpc.UnaryJSON(name, func(s *Service, ctx context.Context, request Q) (response A, err error) {
 		o := s.operator.Load()
 		if o == nil {
-			return nil, kind.New(kind.Unavailable, "operations: the node is starting")
+			return response, kind.New(kind.Unavailable, "operations: the node is starting")
 		}
-		request := new(Q)
-		if err := json.Unmarshal(q.Value, request); err != nil {
-			return nil, kind.Wrap(kind.InvalidArgument, err, "operations: %s", name)
+		if response, err = handler(o, ctx, &request); err != nil {
+			err = toWireError(err)
 		}
-		a, err := handler(o, ctx, request)
-		if err != nil {
-			return nil, toWireError(err)
-		}
-		text, err := json.Marshal(a)
-		return wrapperspb.Bytes(text), err
+		return response, err
 	})
 }
 
-// callNode invokes a method on another node and decodes the JSON response.
+func (o *Operator) isLocal(n *cluster.NodeView) bool { return n.Local || n.ID == o.cfg.Node }
+
+// callNode invokes a method on another node.
 func callNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, method string, request any) (response A, err error) {
-	if o.cfg.Dial == nil || n.PeerAddress == "" {
-		return response, kind.New(kind.Unavailable, "operations: node %s has no known address", n.ID)
+	if !n.Alive || o.cfg.Dial == nil || n.PeerAddress == "" {
+		return response, kind.New(kind.Unavailable, "the node is unreachable")
 	}
-	text, err := json.Marshal(request)
-	if err != nil {
-		return response, err
-	}
-	a, err := rpc.Call[wrapperspb.BytesValue](ctx, o.cfg.Dial(n.PeerAddress), "/"+service+"/"+method, wrapperspb.Bytes(text))
-	if err != nil {
-		return response, err
-	}
-	if err := json.Unmarshal(a.Value, &response); err != nil {
-		return response, kind.Wrap(kind.Unavailable, err, "operations: invalid response from node %s", n.ID)
-	}
-	return response, nil
+	return rpc.CallJSON[A](ctx, o.cfg.Dial(n.PeerAddress), "/"+service+"/"+method, request)
 }
 
-// forEachNode calls fn for every node, with limited concurrency and a timeout of nodeTimeout per
-// call.
-func forEachNode(ctx context.Context, nodes []*cluster.NodeView, fn func(ctx context.Context, i int, n *cluster.NodeView)) {
-	forEachNodeWithTimeout(ctx, nodes, nodeTimeout, fn)
-}
-
-func forEachNodeWithTimeout(ctx context.Context, nodes []*cluster.NodeView, timeout time.Duration, fn func(ctx context.Context, i int, n *cluster.NodeView)) {
-	var g errgroup.Group
-	g.SetLimit(maxConcurrentCalls)
-	for i, n := range nodes {
-		g.Go(func() error {
-			ctx, cancel := context.WithTimeout(ctx, timeout)
-			defer cancel()
-			fn(ctx, i, n)
-			return nil
-		})
-	}
-	_ = g.Wait()
+// callNodes invokes a method on the given nodes, with a timeout of nodeTimeout. If they include this
+// node, it calls local for it.
+func callNodes[A any](ctx context.Context, o *Operator, nodes []*cluster.NodeView, method string, request any, local func() (A, error)) []rpc.Reply[*cluster.NodeView, A] {
+	return rpc.CallAll(ctx, nodes, nodeTimeout, func(ctx context.Context, n *cluster.NodeView) (A, error) {
+		if o.isLocal(n) {
+			return local()
+		}
+		return callNode[A](ctx, o, n, method, request)
+	})
 }
 
 // nodeReport holds a node's Progress, or an error if the Progress could not be fetched.
@@ -206,23 +168,10 @@ func (o *Operator) collectReports(ctx context.Context, cs *clusterState) []nodeR
 		}
 	}
 	working := len(cs.activeStorageNodes())
-	all := make([]nodeReport, len(nodes))
-	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
-		all[i].node = n
-		switch {
-		case n.ID == o.cfg.Node || n.Local:
-			all[i].Progress = o.Progress()
-		case !n.Alive:
-			all[i].err = kind.New(kind.Unavailable, "operations: node %s is unreachable", n.ID)
-		default:
-			all[i].Progress, all[i].err = callNode[Progress](ctx, o, n, methodProgress, emptyMessage{})
-		}
-	})
-	for i := working; i < len(all); {
-		if all[i].err != nil { // ignore errors from nodes that have no drives in use
-			all = slices.Delete(all, i, i+1)
-		} else {
-			i++
+	var all []nodeReport
+	for i, r := range callNodes(ctx, o, nodes, methodProgress, emptyMessage{}, func() (Progress, error) { return o.Progress(), nil }) {
+		if r.Err == nil || i < working { // ignore errors from nodes that have no drives in use
+			all = append(all, nodeReport{node: r.Peer, Progress: r.Value, err: r.Err})
 		}
 	}
 	return all

@@ -29,7 +29,7 @@ func (o *Operator) Locate(ctx context.Context, node, path string) (Location, err
 	if err != nil {
 		return Location{}, err
 	}
-	if n.Local || n.ID == o.cfg.Node {
+	if o.isLocal(n) {
 		return o.locateLocal(path)
 	}
 	place, err := callNode[Location](ctx, o, n, methodPlace, directoryRequest{path})

@@ -2,7 +2,6 @@ package operations
 
 import (
 	"context"
-	"sync"
 
 	"holdfast/cluster"
 	"holdfast/internal/telemetry"
@@ -12,16 +11,9 @@ import (
 // counters are reset when it restarts.
 func (o *Operator) ReplicationStats(ctx context.Context) []telemetry.ReplicationStats {
 	all := o.localReplicationStats()
-	var mu sync.Mutex
-	forEachNode(ctx, o.otherLiveNodes(), func(ctx context.Context, _ int, n *cluster.NodeView) {
-		some, err := callNode[[]telemetry.ReplicationStats](ctx, o, n, methodReplicas, emptyMessage{})
-		if err != nil { // the node is down or runs an older release
-			return
-		}
-		mu.Lock()
-		defer mu.Unlock()
-		all = append(all, some...)
-	})
+	for _, r := range callNodes[[]telemetry.ReplicationStats](ctx, o, o.otherLiveNodes(), methodReplicas, emptyMessage{}, nil) {
+		all = append(all, r.Value...) // empty if the node is down or runs an older release
+	}
 	return all
 }
 
@@ -36,7 +28,7 @@ func (o *Operator) localReplicationStats() []telemetry.ReplicationStats {
 func (o *Operator) otherLiveNodes() (nodes []*cluster.NodeView) {
 	view := o.cfg.Layout.View()
 	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Alive && !n.Local && n.ID != o.cfg.Node {
+		if n := &view.Nodes[i]; n.Alive && !o.isLocal(n) {
 			nodes = append(nodes, n)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/keyring"
-	"holdfast/internal/kind"
 	"holdfast/internal/secret"
 	"holdfast/proto/metapb"
 )
@@ -81,24 +80,14 @@ func (o *Operator) secretStatus(ctx context.Context) (SecretStatus, keyring.Stat
 		}
 	}
 	s.Nodes = make([]SecretNode, len(nodes))
-	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
-		var state keyring.State
-		err := error(nil)
-		switch {
-		case n.ID == o.cfg.Node || n.Local:
-			state = own
-		case !n.Alive:
-			err = kind.New(kind.Unavailable, "the node is unreachable")
-		default:
-			state, err = callNode[keyring.State](ctx, o, n, methodSecret, emptyMessage{})
-		}
-		s.Nodes[i] = SecretNode{ID: n.ID.String(), Name: p.nodeName(n.ID), Secret: SecretOld, Fingerprint: state.Own}
-		if err != nil {
-			s.Nodes[i].Secret, s.Nodes[i].Error = SecretUnknown, err.Error()
-		} else if state.Own == cmp.Or(own.Next, own.Current) {
+	for i, r := range callNodes(ctx, o, nodes, methodSecret, emptyMessage{}, func() (keyring.State, error) { return own, nil }) {
+		s.Nodes[i] = SecretNode{ID: r.Peer.ID.String(), Name: displayName(r.Peer), Secret: SecretOld, Fingerprint: r.Value.Own}
+		if r.Err != nil {
+			s.Nodes[i].Secret, s.Nodes[i].Error = SecretUnknown, r.Err.Error()
+		} else if r.Value.Own == cmp.Or(own.Next, own.Current) {
 			s.Nodes[i].Secret = SecretNew
 		}
-	})
+	}
 	slices.SortStableFunc(s.Nodes, func(a, b SecretNode) int { return cmp.Compare(a.Name, b.Name) })
 	s.Ready = len(s.nodesWithoutSecret(SecretNew)) == 0
 	s.Message = s.nextStep()

@@ -6,7 +6,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"holdfast/cluster"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/meta"
@@ -201,24 +200,12 @@ func (o *Operator) startLocalScrub(request scrubRequest) error {
 // it calls runLocal instead. It returns an error only if the call fails on all nodes.
 func (o *Operator) runOnStorageNodes(ctx context.Context, method string, request any, runLocal func() error) (StartResult, error) {
 	p := o.cachedState(ctx)
-	nodes := p.activeStorageNodes()
-	errs := make([]error, len(nodes))
-	forEachNode(ctx, nodes, func(ctx context.Context, i int, n *cluster.NodeView) {
-		switch {
-		case n.Local || n.ID == o.cfg.Node:
-			errs[i] = runLocal()
-		case !n.Alive:
-			errs[i] = kind.New(kind.Unavailable, "unreachable")
-		default:
-			_, errs[i] = callNode[emptyMessage](ctx, o, n, method, request)
-		}
-	})
 	var out StartResult
-	for i, n := range nodes {
-		if errs[i] != nil {
-			out.Failed = append(out.Failed, p.nodeName(n.ID)+": "+errs[i].Error())
+	for _, r := range callNodes(ctx, o, p.activeStorageNodes(), method, request, func() (emptyMessage, error) { return emptyMessage{}, runLocal() }) {
+		if r.Err != nil {
+			out.Failed = append(out.Failed, displayName(r.Peer)+": "+r.Err.Error())
 		} else {
-			out.Nodes = append(out.Nodes, p.nodeName(n.ID))
+			out.Nodes = append(out.Nodes, displayName(r.Peer))
 		}
 	}
 	if len(out.Nodes) == 0 {

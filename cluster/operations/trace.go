@@ -165,7 +165,7 @@ func (t *clusterTrace) poll(ctx context.Context, node id.Node, attempted func())
 			t.unsubscribe(ctx, members[i])
 			return
 		}
-		response, err := callLiveNode[tracePollResponse](ctx, t.o, members[i], methodTrace, t.request)
+		response, err := t.call(ctx, members[i], t.request, nodeTimeout)
 		t.mu.Lock()
 		peer := t.peers[node]
 		peer.missing = missingReason(err)
@@ -183,19 +183,14 @@ func (t *clusterTrace) poll(ctx context.Context, node id.Node, attempted func())
 
 // unsubscribe ends the session on a node. If it fails, the session expires after traceLease.
 func (t *clusterTrace) unsubscribe(ctx context.Context, n *cluster.NodeView) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), traceInterval)
-	defer cancel()
-	_, _ = callLiveNode[tracePollResponse](ctx, t.o, n, methodTrace, tracePoll{Session: t.request.Session, Stop: true})
+	_, _ = t.call(context.WithoutCancel(ctx), n, tracePoll{Session: t.request.Session, Stop: true}, traceInterval)
 }
 
-// callLiveNode is like callNode, but applies nodeTimeout, and does not call a node that is down.
-func callLiveNode[A any](ctx context.Context, o *Operator, n *cluster.NodeView, method string, request any) (response A, err error) {
-	if !n.Alive {
-		return response, kind.New(kind.Unavailable, "operations: node %s is unreachable", n.ID)
-	}
-	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+// call sends one request of the session to a node.
+func (t *clusterTrace) call(ctx context.Context, n *cluster.NodeView, request tracePoll, timeout time.Duration) (tracePollResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	return callNode[A](ctx, o, n, method, request)
+	return callNode[tracePollResponse](ctx, t.o, n, methodTrace, request)
 }
 
 func missingReason(err error) string {
@@ -292,20 +287,16 @@ type RecentRequests struct {
 // RecentRequests returns the retained requests of all nodes that match q.
 func (o *Operator) RecentRequests(ctx context.Context, q *trace.Query) RecentRequests {
 	all := o.localRecentRequests(q)
-	var mu sync.Mutex
-	forEachNode(ctx, o.otherMembers(), func(ctx context.Context, _ int, n *cluster.NodeView) {
-		found, err := callLiveNode[RecentRequests](ctx, o, n, methodRecent, q)
-		mu.Lock()
-		defer mu.Unlock()
-		if err != nil {
-			all.Missing = append(all.Missing, MissingNode{displayName(n), missingReason(err)})
-			return
+	for _, r := range callNodes[RecentRequests](ctx, o, o.otherMembers(), methodRecent, q, nil) {
+		if r.Err != nil {
+			all.Missing = append(all.Missing, MissingNode{displayName(r.Peer), missingReason(r.Err)})
+			continue
 		}
-		setNodeName(found.Requests, n)
+		setNodeName(r.Value.Requests, r.Peer)
 		var omitted bool
-		all.Requests, omitted = trace.NewestEntries(append(all.Requests, found.Requests...))
-		all.More = all.More || found.More || omitted
-	})
+		all.Requests, omitted = trace.NewestEntries(append(all.Requests, r.Value.Requests...))
+		all.More = all.More || r.Value.More || omitted
+	}
 	o.addNames(all.Requests)
 	sortMissing(all.Missing)
 	return all
