@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -34,8 +35,8 @@ func checkDataNotLost(parts []*metapb.Part, off, n int64) error {
 	return nil
 }
 
-// LostVersion describes a version that cannot be read because too few of its shards are on online
-// drives.
+// LostVersion describes a version that cannot be read because too few of its shards are intact
+// and on online drives.
 type LostVersion struct {
 	Bucket    string    `json:"bucket"`
 	Key       string    `json:"key"`
@@ -48,6 +49,8 @@ type LostVersion struct {
 	Needed int `json:"needed"`
 	// Away is true if the version will be readable again when the offline drives come back.
 	Away bool `json:"away"`
+	// Corrupt is true if enough drives are online, but their shards are corrupt or missing.
+	Corrupt bool `json:"corrupt,omitempty"`
 }
 
 // LostCursor is the position at which a scan for lost versions resumes.
@@ -68,9 +71,13 @@ type LostPage struct {
 // DriveStatusFunc reports whether a drive is online, and whether it may come back online later.
 type DriveStatusFunc func(d id.Drive) (online, mayReturn bool)
 
+// UnreadableFunc returns the data of a group that is known to have too few intact shards, with the
+// number of shards that remain. The keys are data IDs as text.
+type UnreadableFunc func(ctx context.Context, group uint32) (map[string]int, error)
+
 // FindLostVersions scans one page of versions and returns the unreadable ones. If bucket is empty,
 // the scan covers all buckets.
-func (e *Engine) FindLostVersions(ctx context.Context, bucket string, cursor *LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
+func (e *Engine) FindLostVersions(ctx context.Context, bucket string, cursor *LostCursor, driveStatus DriveStatusFunc, unreadable UnreadableFunc) (*LostPage, error) {
 	if cursor == nil {
 		cursor = &LostCursor{Bucket: bucket, Group: 1}
 	}
@@ -81,7 +88,7 @@ func (e *Engine) FindLostVersions(ctx context.Context, bucket string, cursor *Lo
 		}
 		cursor = &LostCursor{Bucket: next, Group: 1}
 	}
-	page, err := e.findLostInGroup(ctx, *cursor, driveStatus)
+	page, err := e.findLostInGroup(ctx, *cursor, driveStatus, unreadable)
 	if kind.Is(err, kind.NoSuchBucket) && bucket == "" { // the bucket was deleted during the scan
 		page, err = &LostPage{}, nil
 	}
@@ -104,7 +111,7 @@ func (e *Engine) nextBucketName(ctx context.Context, current string) (string, er
 }
 
 // findLostInGroup scans one page of a bucket's versions in a single group.
-func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatus DriveStatusFunc) (*LostPage, error) {
+func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatus DriveStatusFunc, unreadable UnreadableFunc) (*LostPage, error) {
 	b, err := e.catalog.lookupBucket(ctx, pos.Bucket)
 	if err != nil {
 		return nil, err
@@ -113,6 +120,12 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 	a, err := e.cfg.Metadata.Query(ctx, pos.Group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListVersions{ListVersions: q}})
 	if err != nil {
 		return nil, err
+	}
+	var corrupt map[string]int
+	if len(a.Entries) > 0 {
+		if corrupt, err = unreadable(ctx, pos.Group); err != nil {
+			return nil, err
+		}
 	}
 	page := &LostPage{Scanned: len(a.Entries)}
 	for _, en := range a.Entries {
@@ -128,7 +141,7 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 		if err != nil {
 			return nil, err
 		}
-		if l := assessDataLoss(m, driveStatus); l != nil {
+		if l := cmp.Or(assessDataLoss(m, driveStatus), assessCorruption(m, corrupt)); l != nil {
 			l.Bucket, l.Key, l.VersionID, l.Size, l.Modified = pos.Bucket, en.Key, v.VersionID, v.Size, v.Modified
 			page.Lost = append(page.Lost, *l)
 		}
@@ -177,6 +190,17 @@ func assessDataLoss(m *metapb.Manifest, driveStatus DriveStatusFunc) (l *LostVer
 		l.Away = l.Away && away
 	}
 	return l
+}
+
+// assessCorruption returns the shard counts of a version if one of its parts is unreadable, or nil.
+func assessCorruption(m *metapb.Manifest, unreadable map[string]int) *LostVersion {
+	for _, p := range m.Parts {
+		data, _ := id.FromBytes[id.Data](p.DataId) // inline data has no ID
+		if shards, found := unreadable[data.String()]; found {
+			return &LostVersion{Shards: shards, Needed: int(p.Placement.GetLayout().GetK()), Corrupt: true}
+		}
+	}
+	return nil
 }
 
 // MarkVersionLost removes permanently lost drives from the data records of a version, so that the

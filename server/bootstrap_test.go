@@ -24,7 +24,8 @@ func TestMissingBootstrapSecretDoesNotBlockStartup(t *testing.T) {
 	s := f.Start(t)
 	servertest.Eventually(t, "the status names the user", func() bool {
 		_, text := s.SendRequest(t, servertest.Root, "s3", "GET", "/-/admin/v1/status", "")
-		return strings.Contains(text, "cannot apply user app from --bootstrap: access key k: secret_key_file: open /missing.secret")
+		return strings.Contains(text, `"code":"bootstrap-failed"`) &&
+			strings.Contains(text, "cannot apply user app from --bootstrap: access key k: secret_key_file: open /missing.secret")
 	})
 	if there, err := s.BucketExists(t.Context(), "photos"); !there || err != nil {
 		t.Errorf("BucketExists = %t, %v", there, err)

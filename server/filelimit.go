@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/listen"
 	"holdfast/internal/sysinfo"
 	"holdfast/internal/wait"
@@ -46,7 +47,7 @@ func neededLimits(drives, tables int) sysinfo.Limits {
 type limitMonitor struct {
 	mu     sync.Mutex
 	drives map[string]*tableCount // by path
-	logged []string               // problems at the last check
+	logged health.List            // problems at the last check
 }
 
 // tableCount is the last known number of tables on a drive.
@@ -82,9 +83,9 @@ func (s *server) watchLimits(ctx context.Context) {
 func (m *limitMonitor) check(limits sysinfo.Limits, log *slog.Logger) {
 	runWithTimeout(tableCountTimeout, m.countTables)
 	problems := m.problems(limits)
-	for _, text := range problems {
-		if !slices.Contains(m.logged, text) {
-			log.Warn(text)
+	for _, p := range problems {
+		if !slices.Contains(m.logged, p) {
+			log.Warn(p.String())
 		}
 	}
 	m.logged = problems
@@ -114,7 +115,7 @@ func (m *limitMonitor) countTables() {
 
 // problems describes the limits that are too low. It does not access the drives. The suggested
 // values are rounded up to a power of two, so that the text does not change with every table.
-func (m *limitMonitor) problems(limits sysinfo.Limits) (problems []string) {
+func (m *limitMonitor) problems(limits sysinfo.Limits) (l health.List) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	tables := 0
@@ -123,12 +124,14 @@ func (m *limitMonitor) problems(limits sysinfo.Limits) (problems []string) {
 	}
 	needed := neededLimits(len(m.drives), tables)
 	if limits.Files < needed.Files {
-		problems = append(problems, fmt.Sprintf("the open file limit of %d leaves too little headroom for the drives and their metadata tables, and drives can go offline when it is reached. "+
-			"Raise the hard limit to %d or more (ulimit -Hn, LimitNOFILE in systemd, or --ulimit nofile in Docker), and restart the node", limits.Files, 1<<bits.Len(uint(needed.Files))))
+		remedy := fmt.Sprintf("Raise the hard limit to %d or more (ulimit -Hn, LimitNOFILE in systemd, or --ulimit nofile in Docker), and restart the node", 1<<bits.Len(uint(needed.Files)))
+		l.Add(health.LimitTooLow, health.Subject{}, remedy,
+			"the open file limit of %d leaves too little headroom for the drives and their metadata tables, and drives can go offline when it is reached", limits.Files)
 	}
 	if limits.Mappings < needed.Mappings {
-		problems = append(problems, fmt.Sprintf("vm.max_map_count of %d leaves too little headroom for the metadata tables, and the node can crash when it is reached. "+
-			"Run `sysctl -w vm.max_map_count=%d` on the host, and add the setting to /etc/sysctl.d", limits.Mappings, 1<<bits.Len(uint(needed.Mappings))))
+		remedy := fmt.Sprintf("Run `sysctl -w vm.max_map_count=%d` on the host, and add the setting to /etc/sysctl.d", 1<<bits.Len(uint(needed.Mappings)))
+		l.Add(health.LimitTooLow, health.Subject{}, remedy,
+			"vm.max_map_count of %d leaves too little headroom for the metadata tables, and the node can crash when it is reached", limits.Mappings)
 	}
-	return problems
+	return l
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/internal/health"
 	"holdfast/internal/sysinfo"
 	"holdfast/node/drive"
 )
@@ -32,7 +33,7 @@ func TestLimitWarningsFollowTheTables(t *testing.T) {
 		t.Helper()
 		m.countTables() // without the timeout
 		m.check(limits, slog.New(slog.NewTextHandler(&logged, nil)))
-		if got := m.problems(limits); len(got) != problems || strings.Count(logged.String(), "\n") != lines {
+		if got := m.problems(limits); len(got) != problems || got.Has(health.LimitTooLow, "") != (problems > 0) || strings.Count(logged.String(), "\n") != lines {
 			t.Fatalf("%s: want %d problems and %d log lines, got %q and:\n%s", when, problems, lines, got, &logged)
 		}
 	}

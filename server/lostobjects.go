@@ -42,9 +42,9 @@ func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, cursor
 	if confirm != "" && confirm != cluster {
 		return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
 	}
-	page, err := e.FindLostVersions(ctx, bucket, cursor, serving)
+	page, err := e.FindLostVersions(ctx, bucket, cursor, serving, l.s.operator.UnreadableData)
 	for i := 0; err == nil && confirm != "" && i < len(page.Lost); i++ {
-		if v := &page.Lost[i]; !v.Away {
+		if v := &page.Lost[i]; !v.Away && !v.Corrupt {
 			err = e.MarkVersionLost(ctx, v, serving)
 		}
 	}

@@ -7,16 +7,19 @@ import (
 	"google.golang.org/grpc"
 
 	"holdfast/cluster/operations"
+	"holdfast/identity/access"
+	"holdfast/internal/health"
 )
 
 // newOperator creates the backend of the admin API. The metadata groups and the repair and
 // rebalancing jobs must already be running.
-func (s *server) newOperator() (*operations.Operator, error) {
+func (s *server) newOperator(accessStore *access.Store) (*operations.Operator, error) {
 	c, n := s.core, s.network
 	cfg := operations.Config{
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
-		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, ReclaimAfter: s.cfg.ReclaimAfter, Secrets: s.cfg.keys, History: s.metrics.History, ReplicationStats: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
-		Traces: &s.frontend.traces,
+		Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, ReclaimAfter: s.cfg.ReclaimAfter, Secrets: s.cfg.keys,
+		History: s.metrics.History, ReplicationStats: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
+		Traces: &s.frontend.traces, Check: func(ctx context.Context) (health.List, error) { return s.exchangeProblems(ctx, accessStore) },
 	}
 	if len(s.cfg.Data) > 0 { // a front node cannot add drives, because they would be missing after every restart
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath
@@ -34,7 +37,7 @@ func (s *server) newOperator() (*operations.Operator, error) {
 	if n != nil {
 		n.operators.Attach(o)
 	}
-	return o, errors.Join(s.registerSchemeMetrics(o), s.metrics.RegisterLatencies(s.latencies))
+	return o, errors.Join(s.registerSchemeMetrics(o), s.metrics.RegisterLatencies(s.latencies), s.metrics.RegisterProblems(o.ProblemsForMetrics))
 }
 
 // registerSchemeMetrics exports the cluster's scheme and the progress of re-encoding.

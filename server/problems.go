@@ -2,15 +2,23 @@ package server
 
 import (
 	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"fmt"
 	"path/filepath"
 	"slices"
 	"time"
 
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+
 	"holdfast/cluster/operations"
+	"holdfast/identity/access"
+	"holdfast/internal/health"
 	"holdfast/internal/pki"
+	"holdfast/internal/plaintext"
+	"holdfast/internal/release"
 	"holdfast/internal/sysinfo"
 )
 
@@ -20,18 +28,46 @@ func (s *server) condition() operations.Condition {
 	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
 	c.Load = s.metrics.Load()
 	c.Backups = s.backups.Report()
-	if text := clockProblem(now, s.directory.Clocks()); text != "" {
-		c.Problems = append(c.Problems, text)
-	}
+	c.RootDigest, c.Jobs = s.rootDigest(), s.jobs.Statuses()
+	c.Health = clockProblems(now, s.directory.Clocks())
 	if shown, err := s.certificate.getCertificate(&tls.ClientHelloInfo{}); err == nil && shown.Leaf != nil {
-		path := cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt"))
-		if text := certificateProblem(shown.Leaf, path, now); text != "" {
-			c.Problems = append(c.Problems, text)
-		}
+		c.Health = append(c.Health, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
-	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems())
+	c.Health = slices.Concat(c.Health, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems())
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
+}
+
+// exchangeProblems returns the problems of event delivery, and of replication in both directions.
+func (s *server) exchangeProblems(ctx context.Context, accessStore *access.Store) (l health.List, err error) {
+	if d := s.core.storage.events.Load(); d != nil {
+		l, err = d.targets.Problems(ctx)
+	}
+	rejected, rejectedErr := accessStore.RejectedSources(ctx)
+	for _, r := range rejected {
+		remedy := "Run `holdfast admin replication source add NAME --buckets " + plaintext.ShellWord(r.Bucket, "BUCKET") + "`, and configure that cluster with the new credentials"
+		l.Add(health.ReplicationRefused, health.Subject{Bucket: r.Bucket}, remedy, "another cluster tried to replicate to bucket %s with user access key %s", r.Bucket, r.AccessKey)
+	}
+	if err = cmp.Or(err, rejectedErr); err != nil || s.directory.View().Level >= release.Replication {
+		return l, err
+	}
+	sources, err := accessStore.Sources(ctx)
+	if len(sources) > 0 {
+		l.Add(health.ReplicationRefused, health.Subject{}, "Run `holdfast admin upgrade finish`", "replicas from other clusters are not accepted until the upgrade is finished")
+	}
+	return l, err
+}
+
+// rootDigest returns a value that is equal on all nodes that have the same root credentials. Each
+// installation of the OS package generates its own, and such nodes still form a cluster.
+func (s *server) rootDigest() string {
+	key, err := s.cfg.root.Derive("root credentials digest", sha256.Size)
+	if err != nil { // the root key is not known yet
+		return ""
+	}
+	mac := hmac.New(sha256.New, key)
+	mac.Write([]byte(s.cfg.Root.User + "\n" + s.cfg.Root.Password()))
+	return hex.EncodeToString(mac.Sum(nil))
 }
 
 // outOfSpaceDrives returns the drives that were taken offline because other programs filled their
@@ -54,7 +90,7 @@ func (s *storage) outOfSpaceDrives() (offline []operations.UnopenedDrive) {
 func (s *storage) corruptDrives() (corrupt []operations.CorruptDrive) {
 	for d, reason := range s.opener.PendingRepairs() {
 		if open := s.Find(d); open != nil && !s.currentView().IsRetired(d) {
-			corrupt = append(corrupt, operations.CorruptDrive{Path: open.Status().Path, Reason: reason.Error()})
+			corrupt = append(corrupt, operations.CorruptDrive{ID: d.String(), Path: open.Status().Path, Reason: reason.Error()})
 		}
 	}
 	slices.SortFunc(corrupt, func(a, b operations.CorruptDrive) int { return cmp.Compare(a.Path, b.Path) })
@@ -66,11 +102,11 @@ func (s *storage) corruptDrives() (corrupt []operations.CorruptDrive) {
 // signature verification fails.
 const maxClockSkew = time.Minute
 
-// clockProblem returns a warning if the local clock differs by more than maxClockSkew from the
-// clocks of most other nodes. Otherwise it returns "".
-func clockProblem(now time.Time, peerClocks []time.Time) string {
+// clockProblems returns a problem if the local clock differs by more than maxClockSkew from the
+// clocks of most other nodes.
+func clockProblems(now time.Time, peerClocks []time.Time) (l health.List) {
 	if len(peerClocks) == 0 {
-		return ""
+		return nil
 	}
 	ahead := make([]time.Duration, len(peerClocks))
 	for i, t := range peerClocks {
@@ -79,13 +115,15 @@ func clockProblem(now time.Time, peerClocks []time.Time) string {
 	slices.SortFunc(ahead, func(a, b time.Duration) int { return cmp.Compare(a.Abs(), b.Abs()) })
 	median := ahead[(len(ahead)-1)/2].Round(time.Second)
 	if median.Abs() <= maxClockSkew {
-		return ""
+		return nil
 	}
 	side := "ahead of"
 	if median < 0 {
 		side = "behind"
 	}
-	return fmt.Sprintf("its clock is %s %s the other nodes. Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected", median.Abs(), side)
+	l.Add(health.ClockSkew, health.Subject{}, "Synchronize it, for example with chrony; at 15 minutes of skew, client requests are rejected",
+		"its clock is %s %s the other nodes", median.Abs(), side)
+	return l
 }
 
 // maxExpiryWarning is the maximum time before a certificate expires that the status starts to show
@@ -93,16 +131,15 @@ func clockProblem(now time.Time, peerClocks []time.Time) string {
 // to their expiry.
 const maxExpiryWarning = 14 * 24 * time.Hour
 
-// certificateProblem returns a warning if the certificate is not currently valid or expires soon,
-// and "" otherwise.
-func certificateProblem(cert *x509.Certificate, path string, now time.Time) string {
+// certificateProblems returns a problem if the certificate is not currently valid or expires soon.
+func certificateProblems(cert *x509.Certificate, path string, now time.Time) (l health.List) {
+	const remedy = "Replace the file; the server loads it without a restart"
 	if fault := pki.ValidityProblem(cert, now); fault != "" {
-		return fmt.Sprintf("clients reject its certificate %s: %s. Replace the file; the server loads it without a restart", path, fault)
+		l.Add(health.CertificateInvalid, health.Subject{}, remedy, "clients reject its certificate %s: %s", path, fault)
+	} else if cert.NotAfter.Sub(now) < min(maxExpiryWarning, cert.NotAfter.Sub(cert.NotBefore)/6) {
+		l.Add(health.CertificateExpiring, health.Subject{}, remedy, "its certificate %s expires on %s UTC", path, cert.NotAfter.UTC().Format(time.DateTime))
 	}
-	if left := cert.NotAfter.Sub(now); left < min(maxExpiryWarning, cert.NotAfter.Sub(cert.NotBefore)/6) {
-		return fmt.Sprintf("its certificate %s expires on %s UTC. Replace the file; the server loads it without a restart", path, cert.NotAfter.UTC().Format(time.DateTime))
-	}
-	return ""
+	return l
 }
 
 // certificateExpiry returns the Unix time at which the client-facing certificate expires, or 0 if
@@ -120,17 +157,17 @@ func (s *server) certificateExpiry() float64 {
 const maxBootstrapProblems = 5
 
 // bootstrapProblems describes the entries of the --bootstrap file that could not be applied.
-func (s *server) bootstrapProblems() (lines []string) {
+func (s *server) bootstrapProblems() (l health.List) {
 	a := s.bootstrap.Load()
 	if a == nil {
 		return nil
 	}
 	all := a.Problems()
 	for _, p := range all[:min(len(all), maxBootstrapProblems)] {
-		lines = append(lines, fmt.Sprintf("cannot apply %s from --bootstrap: %v. Correct the problem; the node retries automatically", p.Entry, p.Err))
+		l.Add(health.BootstrapFailed, health.Subject{}, "Correct the problem; the node retries automatically", "cannot apply %s from --bootstrap: %v", p.Entry, p.Err)
 	}
-	if more := len(all) - len(lines); more > 0 {
-		lines = append(lines, fmt.Sprintf("cannot apply %d more entries from --bootstrap; see the node's log", more))
+	if more := len(all) - len(l); more > 0 {
+		l.Add(health.BootstrapFailed, health.Subject{}, "See the node's log", "cannot apply %d more entries from --bootstrap", more)
 	}
-	return lines
+	return l
 }

@@ -2,9 +2,12 @@ package server
 
 import (
 	"crypto/x509"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
+
+	"holdfast/internal/health"
 )
 
 // Only the node with the wrong clock reports the problem.
@@ -24,7 +27,7 @@ func TestClockSkewIsReported(t *testing.T) {
 		for _, d := range c.others {
 			others = append(others, now.Add(d))
 		}
-		if got := clockProblem(now, others); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := clockProblems(now, others); got.Has(health.ClockSkew, "") != (c.want != "") || !strings.Contains(fmt.Sprint(got), c.want) {
 			t.Errorf("%v: %q, want %q", c.others, got, c.want)
 		}
 	}
@@ -37,14 +40,15 @@ func TestExpiringCertificateIsReported(t *testing.T) {
 	for _, c := range []struct {
 		life, age time.Duration
 		want      string
+		code      health.Code
 	}{
-		{365 * day, 340 * day, ""},
-		{365 * day, 355 * day, "expires on"},
-		{6 * day, 4 * day, ""},
-		{6 * day, 7 * day, "clients reject its certificate a.crt: it expired on"},
+		{365 * day, 340 * day, "", ""},
+		{365 * day, 355 * day, "expires on", health.CertificateExpiring},
+		{6 * day, 4 * day, "", ""},
+		{6 * day, 7 * day, "clients reject its certificate a.crt: it expired on", health.CertificateInvalid},
 	} {
 		leaf := &x509.Certificate{NotBefore: began, NotAfter: began.Add(c.life)}
-		if got := certificateProblem(leaf, "a.crt", began.Add(c.age)); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+		if got := certificateProblems(leaf, "a.crt", began.Add(c.age)); (len(got) == 0) != (c.want == "") || len(got) > 0 && got[0].Code != c.code || !strings.Contains(fmt.Sprint(got), c.want) {
 			t.Errorf("%v of %v: %q, want %q", c.age, c.life, got, c.want)
 		}
 	}

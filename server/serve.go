@@ -363,7 +363,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err := s.initMetadataBackups(); err != nil {
 		return err
 	}
-	operator, err := s.newOperator()
+	operator, err := s.newOperator(accessStore)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -28,7 +29,7 @@ func (s *server) openStandalone(st *storage) (err error) {
 	name, _ := os.Hostname() // on error, the node is displayed by its ID
 	s.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: gossip.Node{
-			ID: standaloneNodeID(st.cluster), Name: name, S3Address: s.address, Storage: true, Cluster: st.cluster, Version: s.cfg.Version, Levels: release.Levels(),
+			ID: standaloneNodeID(st.cluster), Name: cmp.Or(s.cfg.Network.Name, name), S3Address: s.address, Storage: true, Cluster: st.cluster, Version: s.cfg.Version, Levels: release.Levels(),
 		},
 		Routes: st.routes, Logger: s.cfg.Logger,
 	}, st.routes.All()...)

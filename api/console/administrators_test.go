@@ -113,7 +113,7 @@ func TestNamedAdministrator(t *testing.T) {
 }
 
 // The server reports a stopped node, each of its drives and the metadata groups. The page shows one
-// problem. This test also fails if the server rewords the messages that the page recognizes.
+// problem.
 func TestUnreachableNodeIsOneProblem(t *testing.T) {
 	t.Parallel()
 	const size = 3

@@ -12,7 +12,7 @@ import (
 // Commands returns this package's subcommands of "holdfast admin".
 func Commands(cli *session.CLI) []*cobra.Command {
 	return []*cobra.Command{
-		newStatusCmd(cli), newDriveCmd(cli), newNodeCmd(cli), newSchemeCmd(cli), newRebalanceCmd(cli),
+		newStatusCmd(cli), newJobsCmd(cli), newDriveCmd(cli), newNodeCmd(cli), newSchemeCmd(cli), newRebalanceCmd(cli),
 		newRepairCmd(cli), newScrubCmd(cli), newUpgradeCmd(cli), newMetadataCmd(cli), newReviveCmd(cli),
 		newLostCmd(cli), newSecretCmd(cli), newMasterKeyCmd(cli),
 	}

@@ -23,10 +23,11 @@ func newLostCmd(cli *session.CLI) *cobra.Command {
 	var bucket, cluster string
 	cmd := &cobra.Command{
 		Use:   "lost",
-		Short: "List objects that are unreadable because too many drives are missing",
+		Short: "List objects that are unreadable because too many shards are missing or corrupt",
 		Long: `Scans all object versions and lists those with too few shards on reachable drives. The state "away"
 means that the required shards are on drives that may come back online. The state "lost" means that
-they were on drives that have been removed.
+they were on drives that have been removed. The state "corrupt" means that a scrub or a repair has
+found too few intact shards. The command reads no shards itself, so run a scrub first to find all.
 
 The metadata of lost objects still references the removed drives. As a result, those drives never
 become "retired", and they count as missing when you remove other drives. To drop the references,
@@ -34,7 +35,7 @@ pass the cluster ID to --mark-lost. The objects remain in listings and keep thei
 data cannot be recovered even if the drives come back.
 
 Exit status: 0 if all versions are readable; 1 otherwise. With --mark-lost: 0 if all unreadable
-versions were marked as lost; 1 if some are "away".`,
+versions were marked as lost; 1 if some are "away" or "corrupt".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 		Args: cobra.NoArgs,
@@ -66,7 +67,7 @@ versions were marked as lost; 1 if some are "away".`,
 func summarizeLostVersions(s *session.Session, versions []object.LostVersion, markLost bool) error {
 	marked := 0
 	for _, v := range versions {
-		if markLost && !v.Away {
+		if markLost && !v.Away && !v.Corrupt {
 			marked++
 		}
 	}
@@ -109,7 +110,7 @@ func fetchLostVersions(ctx context.Context, s *session.Session, bucket, clusterI
 
 func printLostVersions(s *session.Session, page *admin.LostPage) error {
 	if len(page.Versions) == 0 {
-		_, err := fmt.Fprintf(s.Out, "Scanned %s. All have enough shards on reachable drives.\n", display.Plural(int64(page.Scanned), "version"))
+		_, err := fmt.Fprintf(s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(page.Scanned), "version"))
 		return err
 	}
 	modified := "MODIFIED"
@@ -121,6 +122,8 @@ func printLostVersions(s *session.Session, page *admin.LostPage) error {
 		state := "lost"
 		if v.Away {
 			state = "away"
+		} else if v.Corrupt {
+			state = "corrupt"
 		}
 		t.AddRow(v.Bucket, strconv.Quote(v.Key), v.VersionID, display.Bytes(v.Size), v.Modified.UTC().Format(time.DateTime), fmt.Sprintf("%d of %d", v.Shards, v.Needed), state)
 	}

@@ -15,6 +15,7 @@ import (
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
+	"holdfast/internal/health"
 )
 
 func newScrubCmd(cli *session.CLI) *cobra.Command {
@@ -31,8 +32,8 @@ func newScrubCmd(cli *session.CLI) *cobra.Command {
 rebuilds any that are corrupt or missing. Each node runs a scrub every --scrub-interval, and resumes
 an interrupted scrub five minutes after a restart. Use these commands to start, pause or throttle it.
 
-Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
-inconsistent; 0 otherwise.`,
+Exit status with --wait: 1 if some data could not be read, objects are corrupt or beyond repair, or
+shards are still inconsistent; 0 otherwise.`,
 		Example: `  holdfast admin scrub start --wait
   holdfast admin scrub --deep
   holdfast admin scrub status
@@ -55,8 +56,8 @@ progress until all nodes have finished. If you interrupt the command, the scrub 
 With --deep, the scrub also uses object checksums to identify corrupt shards when comparing the
 shards is inconclusive. For SSE-C objects, this happens when a client reads them.
 
-Exit status with --wait: 1 if some data could not be read, objects are corrupt, or shards are still
-inconsistent; 0 otherwise.`,
+Exit status with --wait: 1 if some data could not be read, objects are corrupt or beyond repair, or
+shards are still inconsistent; 0 otherwise.`,
 		Example: "  holdfast admin scrub start\n  holdfast admin scrub start --deep --wait",
 		Args:    cobra.NoArgs,
 		RunE:    run,
@@ -127,12 +128,17 @@ func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error 
 		}
 		text := formatScrubSummary(&st.Scrub)
 		left := st.Scrub.Total - st.Scrub.Done
-		if rate, known := speed.Observe(st.At, left); known && st.Scrub.Running && left > 0 {
+		if rate, known := speed.Observe(st.At, left); known && st.Scrub.Running && left > 0 && isScrubAdvancing(st) {
 			text += fmt.Sprintf(", %s shards/s, about %s left", display.Count(int64(rate)), display.Duration(display.EstimateTimeLeft(left, rate)))
 		}
 		line.Show(text)
 		return !st.Scrub.Running, failed
 	})
+}
+
+// isScrubAdvancing reports whether the time that a running scrub needs can be estimated.
+func isScrubAdvancing(s *operations.Status) bool {
+	return !s.Scrub.Paused && !slices.ContainsFunc(s.Health, func(p health.Problem) bool { return p.Subject.Job == "scrub" })
 }
 
 // checkScrubComplete returns an error if a finished scrub did not cover all data.
@@ -156,7 +162,11 @@ func checkScrubComplete(st *operations.Status, started *operations.StartResult) 
 // checkScrubCorruption returns an error if a scrub found corruption that the cluster cannot repair
 // automatically.
 func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
-	var damaged, undecided error
+	var lost, damaged, undecided error
+	if findings.Unrecoverable > 0 {
+		lost = fmt.Errorf(`%s cannot be repaired, because too few shards are intact; list the affected versions with "holdfast admin lost"`,
+			display.Plural(findings.Unrecoverable, "object"))
+	}
 	if findings.DamagedObjects > 0 {
 		damaged = fmt.Errorf("the last deep scrub found %s; restore or delete the objects listed in the node logs",
 			display.Plural(findings.DamagedObjects, "corrupt object"))
@@ -169,7 +179,7 @@ func checkScrubCorruption(findings *operations.ScrubFindings, deep bool) error {
 		}
 		undecided = fmt.Errorf("the shards of %s are still inconsistent; %s", display.Plural(findings.Undecided, "object"), advice)
 	}
-	return errors.Join(damaged, undecided)
+	return errors.Join(lost, damaged, undecided)
 }
 
 func formatScrubSummary(status *operations.ScrubStatus) string {
@@ -179,6 +189,9 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 	}
 	if status.SilentlyCorrupt > 0 {
 		findings += fmt.Sprintf(" (%s with silent corruption)", display.Count(status.SilentlyCorrupt))
+	}
+	if status.Unrecoverable > 0 {
+		findings += "; " + display.Plural(status.Unrecoverable, "object") + " beyond repair"
 	}
 	if status.Undecided > 0 {
 		findings += "; " + display.Plural(status.Undecided, "object") + " with inconsistent shards"
@@ -227,7 +240,7 @@ func printScrub(w io.Writer, s *operations.Status) error {
 		state, done, left, last := "idle", "-", "-", "none since startup"
 		if n.Running {
 			state, done = "running", display.Count(n.Done)
-			if took := s.At.Sub(n.Began); n.Done > 0 && took > 0 {
+			if took := s.At.Sub(n.Began); n.Done > 0 && took > 0 && isScrubAdvancing(s) {
 				left = "about " + display.Duration(display.EstimateTimeLeft(max(0, n.Total-n.Done), float64(n.Done)/took.Seconds()))
 			}
 		}

@@ -16,9 +16,9 @@ import (
 
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
-	"holdfast/cli/exchangecmd"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
+	"holdfast/internal/health"
 )
 
 // errReducedRedundancy is returned by "admin status" if the cluster lacks full redundancy, so that
@@ -35,7 +35,8 @@ func newStatusCmd(cli *session.CLI) *cobra.Command {
 		Use:   "status",
 		Short: "Show nodes, drives, health, capacity and redundancy",
 		Long: `Shows the state of the cluster: its redundancy, how many more failures it can tolerate, its
-capacity, any problems and how to fix them, and its nodes and drives.
+capacity, any problems and how to fix them, and its nodes and drives. Each problem has a code, which
+docs/troubleshooting.md explains, and is followed by its symptoms.
 
 Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no node responds. With
 --json, the exit status is 0 whenever a node responds; check .redundancy.full instead.`,
@@ -47,18 +48,7 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			full := true
 			err := showStatus(ctx, s, watch, func(w io.Writer, st *operations.Status) error {
-				full = st.Redundancy.Full
-				if !watch {
-					st.Problems = append(st.Problems, exchangecmd.ReplicationProblems(ctx, s)...)
-				}
-				// Check the credentials only if the cluster's CA file exists. Without it, the nodes
-				// use custom certificates. The check connects by IP address, which those
-				// certificates do not cover.
-				if !watch && s.UsesPackageCredentials && cmdline.FileExists(s.Installed.CA) {
-					if text := s.Client.CheckNodeCredentials(ctx, st.Nodes); text != "" {
-						st.Problems = append(st.Problems, text)
-					}
-				}
+				full = !st.Health.Has(health.RedundancyReduced, "")
 				return printStatus(w, st, l)
 			})
 			if err == nil && !full && !watch {
@@ -96,10 +86,7 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 	}
 	fmt.Fprintf(w, ", %s, scheme %s, %s, version %s\n\n", display.Plural(drives, "drive"), s.Scheme, display.Plural(len(s.Groups), "metadata group"), s.Version)
 	printHealthSummary(w, s)
-	display.PrintList(w, "Problems", s.Problems)
-	display.PrintList(w, "Slow in the last 30 seconds", slowdownMessages(s.Slow))
-	display.PrintList(w, "Placement limits", s.Placement)
-	display.PrintList(w, "Notes", s.Notes)
+	printProblems(w, s.Health)
 	fmt.Fprintln(w)
 	if err := nodeTable(s, opts).Write(w); err != nil {
 		return err
@@ -117,11 +104,21 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 	return nil
 }
 
-func slowdownMessages(all []operations.Slowdown) (messages []string) {
-	for _, s := range all {
-		messages = append(messages, s.Message)
+// printProblems prints each problem with its code, and indents symptoms below their cause.
+func printProblems(w io.Writer, all health.List) {
+	heading, indents := "", map[string]string{}
+	for i, p := range all {
+		next := "Notices"
+		if slices.ContainsFunc(all[i:], func(p health.Problem) bool { return p.Severity != health.Notice }) {
+			next = "Problems"
+		}
+		if next != heading {
+			heading = next
+			fmt.Fprintf(w, "\n%s\n", heading)
+		}
+		indents[p.ID] = indents[p.Cause] + "  "
+		fmt.Fprintf(w, "%s- %s\n", indents[p.ID], display.Printable(fmt.Sprintf("[%s] %s", p.Code, p)))
 	}
-	return messages
 }
 
 // printHealthSummary prints a short summary of the cluster's health.
@@ -285,18 +282,24 @@ func nodeTable(s *operations.Status, opts statusOptions) *display.Table {
 		if n.Storage {
 			drives = strconv.Itoa(n.Drives)
 		}
-		health := "ok"
-		switch {
-		case !n.Alive:
-			health = "UNREACHABLE" + formatElapsed(s.At, n.Since)
-		case n.Empty:
-			health = "safe to stop"
-		case n.Drives > 0 && !n.Responded:
-			health = "slow"
-		}
-		t.AddRow(display.OrDash(n.Name), display.ShortID(n.ID), display.OrDash(n.Zone), formatState(n.State, n.Removed), health, drives, strconv.Itoa(n.Leads), display.OrDash(n.S3), display.OrDash(n.Peer), display.OrDash(n.Version))
+		t.AddRow(display.OrDash(n.Name), display.ShortID(n.ID), display.OrDash(n.Zone), formatState(n.State, n.Removed), formatNodeHealth(s, &n),
+			drives, strconv.Itoa(n.Leads), display.OrDash(n.S3), display.OrDash(n.Peer), display.OrDash(n.Version))
 	}
 	return t
+}
+
+func formatNodeHealth(s *operations.Status, n *operations.NodeStatus) string {
+	switch {
+	case !n.Alive:
+		return "UNREACHABLE" + formatElapsed(s.At, n.Since)
+	case n.Empty:
+		return "safe to stop"
+	case s.Health.Has(health.NodeOverloaded, n.ID):
+		return "overloaded"
+	case !n.Responded:
+		return "slow"
+	}
+	return "ok"
 }
 
 // formatElapsed returns the time elapsed since the given time, with a leading space. It returns ""

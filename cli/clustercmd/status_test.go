@@ -11,8 +11,11 @@ import (
 	"time"
 
 	"holdfast/cli/display"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/operations"
+	"holdfast/internal/health"
 	"holdfast/internal/testsupport/clitest"
+	"holdfast/internal/testsupport/healthtest"
 )
 
 var update = flag.Bool("update", false, "update the golden files in testdata")
@@ -59,8 +62,12 @@ func degradedStatus() *operations.Status {
 	s.Scrub.Nodes[1].Last = time.Time{}
 	s.Groups[4].Healthy, s.Groups[4].Trouble = 4, []string{"the replica on drive 41000000 (node4:/mnt/b) is not responding"}
 	s.Groups[5].Leader, s.Groups[5].LeaderNode, s.Groups[5].Healthy, s.Groups[5].Trouble = "", "", 0, []string{"no leader"}
-	s.Problems = []string{"node node4 is unreachable: start it, or check its log and its network. The figures here do not include it", "metadata group 5: no leader"}
-	s.Placement = []string{"losing node node1 would stop writes, but not reads: it has 3 of 8 shards. Add nodes, or more drives to the other nodes"}
+	var l health.List
+	l.Add(health.PlacementLimited, health.Subject{}, "Add nodes, or more drives to the other nodes", "losing node node1 would stop writes, but not reads: it has 3 of 8 shards")
+	l.Add(health.GroupDegraded, health.Subject{}, "", "metadata group 5: no leader")
+	l.Add(health.NodeUnreachable, health.Subject{Node: s.Nodes[3].ID}, "Start it", "node node4 is unreachable")
+	l.Add(health.NodeOverloaded, health.Subject{Node: s.Nodes[1].ID}, "", "node node2 is overloaded")
+	s.Health = l.Linked()
 	return s
 }
 
@@ -136,4 +143,30 @@ func TestDrainProgressReportsBlockers(t *testing.T) {
 			t.Errorf("%s: %q, %v, %v", name, text, done, err)
 		}
 	}
+}
+
+func TestStatusPrintsEveryProblemWithItsCode(t *testing.T) {
+	var l health.List
+	for _, code := range healthtest.Codes(t) {
+		l.Add(health.Code(code), health.Subject{}, "Remedy", "message\x1b")
+	}
+	var text strings.Builder
+	printProblems(&text, l.Linked())
+	for _, p := range l {
+		if strings.Count(text.String(), "- ["+string(p.Code)+`] message\u001b. Remedy`) != 1 {
+			t.Fatalf("%s is missing from:\n%s", p.Code, &text)
+		}
+	}
+}
+
+func TestJobsOutputMatchesGolden(t *testing.T) {
+	var text strings.Builder
+	if err := printJobs(&text, []jobs.Status{
+		{Name: "growth", State: jobs.Idle, LastSuccess: clitest.Time},
+		{Name: "lifecycle", State: jobs.Failing, Done: 1200, Unit: "version", LastError: "bucket logs: no leader\x1b"},
+		{Name: "scrub", State: jobs.Running, Done: 6000, Total: 24000, Unit: "shard", SecondsLeft: 180},
+	}); err != nil {
+		t.Fatal(err)
+	}
+	checkGolden(t, "admin-jobs", text.String())
 }

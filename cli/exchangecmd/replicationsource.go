@@ -12,7 +12,6 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
-	"holdfast/exchange/targets"
 	"holdfast/internal/plaintext"
 	"holdfast/internal/release"
 )
@@ -113,31 +112,4 @@ func pendingUpgradeWarning(ctx context.Context, s *session.Session) string {
 		return ""
 	}
 	return `replicas from other clusters are not accepted until the upgrade is finished: run "holdfast admin upgrade finish"`
-}
-
-// ReplicationProblems returns a message for each problem that blocks incoming or outgoing
-// replication.
-func ReplicationProblems(ctx context.Context, s *session.Session) (problems []string) {
-	ctx, cancel := context.WithTimeout(ctx, session.StatusCheckTimeout)
-	defer cancel()
-	if sources, err := admin.ListSources.Call(ctx, s.Client, admin.None{}); err == nil { // older nodes do not support this request
-		problems = rejectedSourceWarnings(&sources)
-		if text := pendingUpgradeWarning(ctx, s); text != "" && len(sources.Sources) > 0 {
-			problems = append(problems, text)
-		}
-	}
-	all, err := fetchTargets(ctx, s, "")
-	if err != nil {
-		return problems
-	}
-	for i := range all {
-		if one := &all[i]; one.Kind == targets.S3 && one.LastError != "" {
-			state := "is delayed"
-			if one.Denied() {
-				state = "has failed"
-			}
-			problems = append(problems, fmt.Sprintf("replication to target %s %s: %s", one.Name, state, display.Printable(one.LastError)))
-		}
-	}
-	return problems
 }

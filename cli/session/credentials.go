@@ -60,7 +60,7 @@ func (cli *CLI) loadCredentials() (sigv4.Credentials, error) {
 		case hasAWSCredentials && !isReadable(cli.Installed.credentials) && !inContainer:
 			return awsCredentials, nil
 		case cmdline.FileExists(cli.Installed.credentials):
-			file, cli.UsesPackageCredentials = cli.Installed.credentials, true
+			file, cli.usesPackageCredentials = cli.Installed.credentials, true
 		case inContainer:
 			root, err := local.LoadServerCredentials("", os.Getenv(cmdline.EnvName(local.SecretsDirFlag)))
 			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
@@ -69,7 +69,7 @@ func (cli *CLI) loadCredentials() (sigv4.Credentials, error) {
 		}
 	}
 	root, err := local.LoadRootCredentials(file)
-	if errors.Is(err, fs.ErrPermission) && cli.UsesPackageCredentials {
+	if errors.Is(err, fs.ErrPermission) && cli.usesPackageCredentials {
 		err = fmt.Errorf("%w; run the command with sudo", err)
 	}
 	if err != nil {

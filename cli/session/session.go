@@ -32,7 +32,7 @@ type CLI struct {
 	JSON                   bool
 	Interval               time.Duration
 	Installed              installedPaths
-	UsesPackageCredentials bool // the credentials were read from the installed package
+	usesPackageCredentials bool // the credentials were read from the installed package
 }
 
 // minInterval is the shortest allowed --interval. Faster polling could overload the cluster.

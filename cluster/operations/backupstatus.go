@@ -3,11 +3,12 @@ package operations
 import (
 	"holdfast/cluster"
 	"holdfast/cluster/metabackup"
+	"holdfast/internal/health"
 	"holdfast/internal/id"
 )
 
 // addBackupStatus adds the state of the metadata backups, which does not affect redundancy.
-func (s *Status) addBackupStatus(view *cluster.View, reports []nodeReport) {
+func (s *Status) addBackupStatus(l *health.List, view *cluster.View, reports []nodeReport) {
 	byNode, supported := map[id.Node]*metabackup.Report{}, false
 	for i := range reports {
 		r := &reports[i]
@@ -16,7 +17,8 @@ func (s *Status) addBackupStatus(view *cluster.View, reports []nodeReport) {
 		}
 	}
 	if supported {
-		status, problems, notes := metabackup.Summarize(view, len(s.Groups), byNode, s.At)
-		s.Backup, s.Problems, s.Notes = status, append(s.Problems, problems...), append(s.Notes, notes...)
+		var notes []string
+		s.Backup, _, notes = metabackup.Summarize(view, len(s.Groups), byNode, s.At)
+		addTexts(l, health.CleanupNeeded, wholeCluster(), "", notes)
 	}
 }

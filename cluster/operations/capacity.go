@@ -7,6 +7,7 @@ import (
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
+	"holdfast/internal/health"
 	"holdfast/internal/quantity"
 )
 
@@ -101,22 +102,21 @@ func (cs *clusterState) objectBytes(pools []placement.Pool, width int) int64 {
 	return placement.Capacity(pools, width, cs.View.Scheme.M) * int64(cs.writeScheme().K)
 }
 
-// spaceProblems returns a message if there is too little free space to store all shards of a large
+// addSpaceProblem adds a problem if there is too little free space to store all shards of a large
 // write. This can happen before any drive is marked as full, because a drive rejects any shard that
 // does not fit without using the reserve.
-func (cs *clusterState) spaceProblems(c Capacity) []string {
+func (cs *clusterState) addSpaceProblem(l *health.List, c Capacity) {
 	s, large := cs.writeScheme(), min(largeWrite, c.Total/largeWriteDivisor)
-	// Unavailable drives are reported by listProblems.
+	// Unavailable drives are reported separately.
 	if c.UsableFree >= large || s.K == 0 || cs.writeTolerance(driveDomain) < 0 {
-		return nil
+		return
 	}
 	const advice = "Delete objects or add drives"
 	if pools, _ := cs.placementPools(); cs.objectBytes(pools, s.WriteQuorum()) < large {
-		return []string{fmt.Sprintf("large writes fail, because too few drives have free space above their reserve: scheme %s needs %d. %s",
-			s, s.WriteQuorum(), advice)}
+		l.Add(health.WritesFailing, wholeCluster(), advice, "large writes fail, because too few drives have free space above their reserve: scheme %s needs %d", s, s.WriteQuorum())
+	} else {
+		l.Add(health.SpaceLow, wholeCluster(), advice, "large objects are written with reduced redundancy, because fewer than %d drives have free space above their reserve", s.Shards())
 	}
-	return []string{fmt.Sprintf("large objects are written with reduced redundancy, because fewer than %d drives have free space above their reserve. %s",
-		s.Shards(), advice)}
 }
 
 // strandedSpaceProblems returns a message if more than half of the free space is unusable because

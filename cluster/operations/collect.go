@@ -9,6 +9,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
+	"holdfast/internal/health"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
@@ -24,27 +25,24 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	}
 	usage := make(chan shardmove.SchemeUsage, 1)
 	go func() { usage <- o.querySchemeUsage(ctx, v.Level) }()
+	checked, leaderless := make(chan health.List, 1), p.metadataTolerance(driveDomain) < 0
+	go func() { checked <- o.runCheck(ctx, leaderless) }()
 	reports := o.collectReports(ctx, p)
 	p.usage = <-usage
-	unplaced := p.applyNodeConditions(reports)
+	unused := p.applyNodeConditions(reports)
 	s.Groups = p.groupStatuses()
 	s.Nodes = p.nodeStatuses(reports, s.Groups)
 	s.Drives = p.driveStatuses(reports)
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
 	o.markStalledNodes(ctx, reports)
 	s.Slow = findSlowdowns(p.View, reports)
-	s.Notes = append(s.Notes, readErrorNotes(s.Drives)...)
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub, s.Schemes = p.scrubStatus(reports), p.schemeStatus(reports)
-	for i := range reports {
-		s.RepairedDrives += reports[i].Healed
-		for _, note := range reports[i].Notes {
-			s.Notes = append(s.Notes, "node "+p.nodeName(reports[i].node.ID)+": "+note)
-		}
-	}
+	s.Jobs = mergeJobs(reports)
 	s.Redundancy = p.redundancy(s.Repair.Queued)
 	for i := range reports {
+		s.RepairedDrives += reports[i].Healed
 		s.Redundancy.CorruptDrives += len(reports[i].Corrupt)
 	}
 	for _, t := range []*Tolerance{s.Redundancy.MayFail.Nodes, s.Redundancy.MayFail.Zones} {
@@ -52,12 +50,6 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 			t.Reads = min(t.Reads, 0)
 		}
 	}
-	if v.Scheme.K > 0 {
-		s.Placement = append(p.placementProblems(nil), p.strandedSpaceProblems(s.Capacity)...)
-	}
-	s.dataProblems = o.listProblems(p, reports, &s)
-	s.Problems = slices.Concat(s.dataProblems, p.spaceProblems(s.Capacity), p.metadataSpaceProblems(), s.Schemes.problems(), unplaced, versionMismatchProblems(p, reports))
-	s.addBackupStatus(v, reports)
 	redundant := isFullyRedundant(p, reports, &s)
 	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)
@@ -66,7 +58,46 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.repaired = redundant && !s.movingReplica
 	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0
 	s.Repair.FullRedundancy = s.Redundancy.Full
+	data := o.findDataProblems(p, reports, &s)
+	s.dataProblems = data.Linked().Texts(func(health.Problem) bool { return true })
+	s.setProblems(slices.Concat(data, unused, o.findOtherProblems(p, reports, &s), <-checked))
 	return s
+}
+
+// findDataProblems returns the problems that affect stored data.
+func (o *Operator) findDataProblems(cs *clusterState, reports []nodeReport, s *Status) (l health.List) {
+	cs.addAvailabilityProblem(&l, s.Redundancy.MayFail.Drives)
+	s.addObjectProblems(&l)
+	unreachable := countUnreachableDrives(cs.View)
+	for i := range reports {
+		reports[i].addDataProblems(&l, unreachable)
+	}
+	for i := range cs.View.Drives {
+		cs.addDriveProblem(&l, &cs.View.Drives[i], o.repairDelay(cs.View.Settings))
+	}
+	cs.addGroupProblems(&l)
+	cs.addMetadataCopyProblem(&l, s.Metadata)
+	return l
+}
+
+// findOtherProblems returns the problems that findDataProblems does not, and sets s.Backup.
+func (o *Operator) findOtherProblems(cs *clusterState, reports []nodeReport, s *Status) (l health.List) {
+	cs.addSpaceProblem(&l, s.Capacity)
+	for i := range cs.View.Drives {
+		cs.addDriveWarnings(&l, &cs.View.Drives[i])
+	}
+	for i := range reports {
+		reports[i].addOwnProblems(&l)
+	}
+	addMismatches(&l, reports)
+	o.addUpgradeProblem(&l, cs, s.Redundancy.MayFail.Nodes)
+	s.addBackupStatus(&l, cs.View, reports)
+	s.addJobProblems(&l)
+	addSlowdowns(&l, s.Slow)
+	if cs.View.Scheme.K > 0 {
+		addTexts(&l, health.PlacementLimited, wholeCluster(), "", append(cs.placementProblems(nil), cs.strandedSpaceProblems(s.Capacity)...))
+	}
+	return l
 }
 
 // isFullyRedundant reports whether all nodes agree that all data and metadata have full redundancy.
@@ -345,6 +376,7 @@ func (f *ScrubFindings) add(other *ScrubFindings) {
 	f.Damaged += other.Damaged
 	f.SilentlyCorrupt += other.SilentlyCorrupt
 	f.Undecided += other.Undecided
+	f.Unrecoverable += other.Unrecoverable
 	f.Unread += other.Unread
 	f.ReadObjects += other.ReadObjects
 	f.DamagedObjects += other.DamagedObjects

@@ -13,6 +13,7 @@ import (
 	"holdfast/cluster/repair"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/audit"
+	"holdfast/internal/health"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
@@ -42,6 +43,7 @@ type Repair interface {
 	Idle() bool
 	Scrub(deep bool)
 	ScrubProgress() repair.ScrubProgress
+	Unreadable(group uint32) map[string]int
 }
 
 // Rebalance controls this node's rebalancing. It is implemented by *rebalance.Rebalancer.
@@ -81,6 +83,8 @@ type Config struct {
 	Healed func() int64
 	// Condition, if not nil, returns this node's health details.
 	Condition func() Condition
+	// Check, if not nil, returns the problems of event delivery and replication.
+	Check func(context.Context) (health.List, error)
 	// History, if not nil, returns this node's request samples for the last hour.
 	History func() []telemetry.Sample
 	// ReplicationStats, if not nil, returns this node's bucket replication counters since startup.

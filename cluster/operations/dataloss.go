@@ -2,8 +2,10 @@ package operations
 
 import (
 	"context"
+	"maps"
 
 	"holdfast/cluster"
+	"holdfast/internal/kind"
 )
 
 // removalCheck decides whether drives may be marked as lost. It returns an error to reject the
@@ -35,4 +37,24 @@ func (o *Operator) requireConfirmation(clusterID string) removalCheck {
 		}
 		return nil, nil
 	}
+}
+
+// UnreadableData returns the data of a group that a scrub or repair on any live node found to be
+// unreadable, with the number of shards that remain. Nodes before release 0.5.0 do not report it.
+func (o *Operator) UnreadableData(ctx context.Context, group uint32) (map[string]int, error) {
+	all := o.localUnreadable(group)
+	for _, r := range callNodes[map[string]int](ctx, o, o.otherLiveNodes(), methodLost, group, nil) {
+		if r.Err != nil && r.Peer.Storage && !kind.Is(r.Err, kind.NotImplemented) {
+			return nil, kind.Wrap(kind.Unavailable, r.Err, "cannot ask node %s for corrupt data; try again", displayName(r.Peer))
+		}
+		maps.Copy(all, r.Value)
+	}
+	return all, nil
+}
+
+func (o *Operator) localUnreadable(group uint32) map[string]int {
+	if o.cfg.Repair == nil {
+		return map[string]int{}
+	}
+	return o.cfg.Repair.Unreadable(group)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -41,7 +42,8 @@ type fakeCluster struct {
 	status        []replica.GroupStatus
 	peers         map[id.Node]string
 	notifications int
-	waited        uint64 // last version passed to WaitLayout
+	editView      func(*cluster.View) // if set, changes every View
+	waited        uint64              // last version passed to WaitLayout
 }
 
 func nodeID(n int) id.Node      { return id.Node{0xA0 + byte(n), 1, 2, 3} }
@@ -189,6 +191,9 @@ func (c *fakeCluster) View() *cluster.View {
 		}
 		n.Alive = n.Alive || !n.Storage
 	}
+	if c.editView != nil {
+		c.editView(v)
+	}
 	return v
 }
 
@@ -262,13 +267,14 @@ func wantRejection(t *testing.T, err error, code string) {
 
 // fakeWorker implements Repair and Rebalance.
 type fakeWorker struct {
-	mu       sync.Mutex
-	stats    repair.Stats
-	busy     bool
-	scrubs   int
-	scrub    repair.ScrubProgress
-	kicks    int
-	progress rebalance.Progress
+	mu         sync.Mutex
+	stats      repair.Stats
+	busy       bool
+	scrubs     int
+	scrub      repair.ScrubProgress
+	kicks      int
+	unreadable map[string]int
+	progress   rebalance.Progress
 }
 
 func (w *fakeWorker) Stats() repair.Stats {
@@ -295,6 +301,8 @@ func (w *fakeWorker) ScrubProgress() repair.ScrubProgress {
 	defer w.mu.Unlock()
 	return w.scrub
 }
+
+func (w *fakeWorker) Unreadable(uint32) map[string]int { return maps.Clone(w.unreadable) }
 
 func (w *fakeWorker) Wake() {
 	w.mu.Lock()

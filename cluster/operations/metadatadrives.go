@@ -1,11 +1,10 @@
 package operations
 
 import (
-	"fmt"
 	"slices"
 
 	"holdfast/cluster"
-	"holdfast/cluster/shardmove"
+	"holdfast/internal/health"
 	"holdfast/meta/replica"
 )
 
@@ -32,8 +31,7 @@ type MetadataStatus struct {
 	GroupsMoving int `json:"groups_moving"`
 }
 
-func isMetadataDrive(d *cluster.DriveView) bool { return d.Metadata }
-func isDataDrive(d *cluster.DriveView) bool     { return !d.Metadata }
+func isDataDrive(d *cluster.DriveView) bool { return !d.Metadata }
 
 // metadataStatus returns nil if the cluster has no metadata drives in use.
 func (cs *clusterState) metadataStatus() *MetadataStatus {
@@ -79,35 +77,18 @@ func (cs *clusterState) countDataCopies(g *replica.GroupStatus) (n int) {
 // lacksCopies reports whether any group has too few up-to-date replicas on data drives.
 func (s *MetadataStatus) lacksCopies() bool { return s != nil && s.Copies < s.WantedCopies }
 
-// metadataCopyProblems returns a message if any group has a leader but too few replicas on data
-// drives.
-func (cs *clusterState) metadataCopyProblems(s *MetadataStatus) []string {
+// addMetadataCopyProblem adds a problem if any group has a leader but too few replicas on data drives.
+func (cs *clusterState) addMetadataCopyProblem(l *health.List, s *MetadataStatus) {
 	if !s.lacksCopies() {
-		return nil
+		return
 	}
 	short := slices.DeleteFunc(slices.Clone(cs.groups), func(g replica.GroupStatus) bool {
 		return g.Leader.IsZero() || cs.countDataCopies(&g) >= s.WantedCopies
 	})
-	if len(short) == 0 {
-		return nil
+	if len(short) > 0 {
+		l.Add(health.MetadataCopiesMissing, wholeCluster(), "If this persists, check for offline, full or overloaded drives",
+			"%d of %d metadata groups have fewer than %d current copies on data drives", len(short), len(cs.groups), s.WantedCopies)
 	}
-	return []string{fmt.Sprintf("%d of %d metadata groups have fewer than %d current copies on data drives. If this persists, check for offline, full or overloaded drives",
-		len(short), len(cs.groups), s.WantedCopies)}
-}
-
-// metadataSpaceProblems returns a message for each metadata drive that will soon be full.
-func (cs *clusterState) metadataSpaceProblems() (problems []string) {
-	for _, d := range cs.filterDrives(isMetadataDrive) {
-		st := &d.Status
-		if cs.Disposition(d.ID) != shardmove.Staying || !cs.Alive(d.ID) || st.ReadOnly || st.TotalBytes == 0 {
-			continue
-		}
-		if used := 100 - st.FreeBytes*100/st.TotalBytes; used >= metadataWarningPercent {
-			problems = append(problems, fmt.Sprintf("metadata drive %s (%s:%s) is %d%% full, and uploads fail when it is full. Add a larger metadata drive and drain this one",
-				d.ID.String()[:shortIDLen], cs.nodeName(d.Node), st.Path, used))
-		}
-	}
-	return problems
 }
 
 // toleranceByRole returns the fault tolerance for data drives and for metadata drives. Each result

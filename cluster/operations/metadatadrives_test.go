@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
+	"holdfast/internal/health"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
@@ -92,7 +93,11 @@ func TestMetadataDriveIsReportedBeforeItIsFull(t *testing.T) {
 		for i := range cs.View.Drives {
 			cs.View.Drives[i].Status.FreeBytes = free
 		}
-		if got := cs.metadataSpaceProblems(); len(got) != want {
+		var got health.List
+		for i := range cs.View.Drives {
+			cs.addDriveWarnings(&got, &cs.View.Drives[i])
+		}
+		if len(got) != want {
 			t.Errorf("with %d of 1000 bytes free: %q", free, got)
 		}
 	}

@@ -2,7 +2,6 @@ package operations
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
+	"holdfast/internal/health"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
 )
@@ -17,29 +17,24 @@ import (
 // applyNodeConditions records in cs the reason why each unopened drive is unavailable. The reasons
 // come from the nodes' reports, because status polls do not include unopened drives.
 //
-// It returns a message for each unopened directory that is not in the layout, and for each other
-// problem that a node reported.
-func (cs *clusterState) applyNodeConditions(reports []nodeReport) (problems []string) {
+// It returns a problem for each unopened directory that is not in the layout.
+func (cs *clusterState) applyNodeConditions(reports []nodeReport) (unused health.List) {
 	v := *cs.View // copy, because the View is shared
 	v.Drives = slices.Clone(v.Drives)
 	cs.advice = map[id.Drive]string{}
 	for i := range reports {
 		r := &reports[i]
-		name := cs.nodeName(r.node.ID)
 		for _, u := range r.Unopened {
 			d := findOfflineDrive(v.Drives, r.node.ID, u.Path)
 			if d == nil {
-				problems = append(problems, fmt.Sprintf("node %s is not using its data directory %s: %s. %s", name, u.Path, u.Reason, cmp.Or(u.Advice, diskAdvice)))
+				unused.Add(health.DriveUnused, r.subject(), cmp.Or(u.Advice, diskAdvice), "node %s is not using its data directory %s: %s", displayName(r.node), u.Path, u.Reason)
 				continue
 			}
 			d.Status.Out, d.Status.Reason, cs.advice[d.ID] = true, u.Reason, u.Advice
 		}
-		for _, text := range r.Problems {
-			problems = append(problems, fmt.Sprintf("node %s: %s", name, text))
-		}
 	}
 	cs.DriveSet = shardmove.NewDriveSet(&v)
-	return problems
+	return unused
 }
 
 // findOfflineDrive returns the drive at path on node n if that drive is offline and not retired.
@@ -57,22 +52,72 @@ func findOfflineDrive(drives []cluster.DriveView, n id.Node, path string) (found
 	return found
 }
 
-// versionMismatchProblems checks whether the nodes run different software versions. If they do, it
-// returns a message that lists each node's version.
-func versionMismatchProblems(cs *clusterState, reports []nodeReport) []string {
+func (r *nodeReport) subject() health.Subject { return health.Subject{Node: r.node.ID.String()} }
+
+func isDown(n *cluster.NodeView) bool { return !n.Alive }
+
+// addDataProblems adds the problems of a node that reduce redundancy. unreachable is the number of
+// drives that the reporting node cannot reach.
+func (r *nodeReport) addDataProblems(l *health.List, unreachable int) {
+	const remedy = "Start it, or check its log, its CPU load and its network. The stats shown here do not include it"
+	switch name := displayName(r.node); {
+	case r.err != nil && r.node.Alive:
+		l.Add(health.NodeUnresponsive, r.subject(), remedy, "node %s did not respond in time", name)
+	case r.err != nil:
+		l.Add(health.NodeUnreachable, r.subject(), remedy, "node %s is unreachable", name)
+	case r.Losses:
+		l.Add(health.ShardsMissing, r.subject(), "A scrub is identifying them so that they can be rebuilt from other drives", "a drive of node %s has lost shards", name)
+	}
+	if n := r.Unreached - unreachable; n > 0 {
+		l.Add(health.NodePartitioned, r.subject(), "This is normal for a few seconds after their node restarts; otherwise check the network",
+			"node %s cannot reach %d drives that other nodes can", displayName(r.node), n)
+	}
+	for _, c := range r.Corrupt {
+		const remedy = `If this persists, bring missing drives back; if none is missing, this may be the only copy of the metadata: see "Damaged metadata" in docs/lost-drives.md`
+		l.Add(health.MetadataCorrupt, health.Subject{Node: r.node.ID.String(), Drive: c.ID}, remedy,
+			"metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s", displayName(r.node), c.Path, c.Reason)
+	}
+}
+
+// addOwnProblems adds the problems that a node has found itself.
+func (r *nodeReport) addOwnProblems(l *health.List) {
+	prefix := "node " + displayName(r.node) + ": "
+	for _, p := range r.Health {
+		p.Subject.Node, p.Message = r.node.ID.String(), prefix+p.Message
+		*l = append(*l, p)
+	}
+	if len(r.Health) == 0 {
+		addTexts(l, health.Other, r.subject(), prefix, r.Problems)
+	}
+	addTexts(l, health.CleanupNeeded, r.subject(), prefix, r.Notes)
+}
+
+// addMismatches adds a problem if the nodes differ in their versions or their root credentials.
+func addMismatches(l *health.List, reports []nodeReport) {
+	if nodes := groupNodes(reports, func(r *nodeReport) string { return r.Version }); len(nodes) > 1 {
+		var each []string
+		for _, v := range slices.Sorted(maps.Keys(nodes)) {
+			each = append(each, v+" on "+nodes[v])
+		}
+		l.Add(health.VersionsDiffer, wholeCluster(), "Run `holdfast admin upgrade status` for the next step", "nodes run different versions: %s", strings.Join(each, "; "))
+	}
+	if nodes := groupNodes(reports, func(r *nodeReport) string { return r.RootDigest }); len(nodes) > 1 {
+		l.Add(health.CredentialsDiffer, wholeCluster(), "Copy the root credentials (/etc/holdfast/credentials with the package) to all nodes, and restart them one at a time",
+			"different root credentials are configured on %s", strings.Join(slices.Sorted(maps.Values(nodes)), " and on "))
+	}
+}
+
+// groupNodes returns the names of the nodes that report each nonempty value.
+func groupNodes(reports []nodeReport, value func(*nodeReport) string) map[string]string {
 	names := map[string][]string{}
 	for i := range reports {
-		if r := &reports[i]; r.err == nil && r.Version != "" {
-			names[r.Version] = append(names[r.Version], cs.nodeName(r.node.ID))
+		if v := value(&reports[i]); v != "" {
+			names[v] = append(names[v], displayName(reports[i].node))
 		}
 	}
-	if len(names) < 2 {
-		return nil
+	lists := map[string]string{}
+	for v := range names {
+		lists[v] = strings.Join(slices.Sorted(slices.Values(names[v])), ", ")
 	}
-	var each []string
-	for _, v := range slices.Sorted(maps.Keys(names)) {
-		slices.Sort(names[v])
-		each = append(each, v+" on "+strings.Join(names[v], ", "))
-	}
-	return []string{"nodes run different versions: " + strings.Join(each, "; ") + ". Run `holdfast admin upgrade status` for the next step"}
+	return lists
 }

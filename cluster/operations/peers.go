@@ -34,6 +34,7 @@ const (
 	methodReplicas = "Replicas"
 	methodAudit    = "Audit"
 	methodTrace    = "Trace"
+	methodLost     = "Unreadable"
 	methodRecent   = "RecentRequests"
 )
 
@@ -90,6 +91,9 @@ func (s *Service) Register(server *rpc.Server) error {
 		}),
 		jsonMethod(methodRecent, func(o *Operator, _ context.Context, q *trace.Query) (RecentRequests, error) {
 			return o.localRecentRequests(q), nil
+		}),
+		jsonMethod(methodLost, func(o *Operator, _ context.Context, group *uint32) (map[string]int, error) {
+			return o.localUnreadable(*group), nil
 		}),
 		jsonMethod(methodSecret, func(o *Operator, ctx context.Context, _ *emptyMessage) (keyring.State, error) {
 			return o.localSecretState(ctx)

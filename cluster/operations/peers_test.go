@@ -2,6 +2,7 @@ package operations
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -285,5 +286,18 @@ func TestFullRedundancyRequiresAllNodesToAgree(t *testing.T) {
 	v.operators[1].cfg.Layout = staleLayout{v.operators[1].cfg.Layout, driveID(0, 1)}
 	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Problems) != 1 || !strings.Contains(s.Problems[0], "cannot reach") {
 		t.Errorf("full %v, %q", s.Redundancy.Full, s.Problems)
+	}
+}
+
+func TestUnreadableDataIsCollectedFromAllLiveNodes(t *testing.T) {
+	v := newRPCCluster(t, 3)
+	v.workers[2].unreadable = map[string]int{id.Data{7}.String(): 1}
+	front := v.operators[3]
+	if got, err := front.UnreadableData(t.Context(), 1); err != nil || !maps.Equal(got, v.workers[2].unreadable) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	v.hosts[2].Stop()
+	if _, err := front.UnreadableData(t.Context(), 1); err == nil {
+		t.Error("the result looks complete although a live node did not respond")
 	}
 }

@@ -1,102 +1,160 @@
 package operations
 
 import (
-	"cmp"
-	"fmt"
+	"context"
+	"encoding/json"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
-	"holdfast/cluster"
-	"holdfast/cluster/shardmove"
-	"holdfast/internal/id"
-	"holdfast/meta/replica"
-	"holdfast/proto/metapb"
+	"holdfast/cluster/jobs"
+	"holdfast/internal/health"
+	"holdfast/internal/release"
 )
 
-// groupProblems describes the problems of one metadata group.
-func (cs *clusterState) groupProblems(g *replica.GroupStatus) (problems []string) {
-	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
-	if g.Leader.IsZero() {
-		addProblem("no leader")
+// wholeCluster returns the subject of a problem that concerns no single node, drive or job.
+func wholeCluster() health.Subject { return health.Subject{} }
+
+// runCheck runs Config.Check, which may query any group. It does not wait for a group without a leader.
+func (o *Operator) runCheck(ctx context.Context, leaderless bool) (l health.List) {
+	if o.cfg.Check == nil || leaderless {
+		return nil
 	}
-	for i := range g.Members {
-		m := &g.Members[i]
-		where := "drive " + m.Drive.String()[:shortIDLen]
-		if d := cs.Drive(m.Drive); d != nil {
-			where = fmt.Sprintf("drive %s (%s:%s)", m.Drive.String()[:shortIDLen], cs.nodeName(d.Node), d.Status.Path)
-		}
-		switch {
-		case !m.Voter: // a standby, or a learner that is being added; the group does not depend on it
-		case m.Lost:
-			addProblem("the replica on %s is lost and is being rebuilt", where)
-		case !m.Active:
-			addProblem("the replica on %s is not responding", where)
-		case m.Restoring:
-			addProblem("the replica on %s is being restored from another replica", where)
-		case !m.Healthy():
-			addProblem("the replica on %s is catching up", where)
-		}
+	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
+	defer cancel()
+	l, err := o.cfg.Check(ctx)
+	if err != nil {
+		l.Add(health.CheckFailed, wholeCluster(), "Run the command again", "cannot check the event and replication targets: %v", err)
 	}
-	for _, r := range g.Replicas {
-		// A failed replica does not matter if it has already been replaced.
-		needed := len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == r.Drive })
-		if r.Failed != "" && needed {
-			addProblem("the replica on drive %s has failed: %s", r.Drive.String()[:shortIDLen], r.Failed)
-		}
-	}
-	return problems
+	return l
 }
 
-// groupsWithoutQuorum returns the number of groups that have no leader and cannot elect one,
-// because too few of their voters are on online drives.
-func (cs *clusterState) groupsWithoutQuorum() (n int) {
-	var online []id.Drive
-	for _, d := range cs.filterDrives(func(d *cluster.DriveView) bool { return cs.Alive(d.ID) }) {
-		online = append(online, d.ID)
+// setProblems stores the complete list of problems, and derives the fields that predate it.
+func (s *Status) setProblems(l health.List) {
+	if !s.Redundancy.Full {
+		l.Add(health.RedundancyReduced, wholeCluster(), "To follow the repair, run `holdfast admin repair status`", "redundancy is not full")
 	}
-	for i := range cs.groups {
-		g := &cs.groups[i]
-		hasQuorum := func(r replica.ReplicaStatus) bool {
-			return len(r.Voters) == 0 || g.CanElect(r.Voters, slices.Concat(online, r.VotesFor))
-		}
-		if g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
-			n++
-		}
-	}
-	return n
+	s.Health = l.Linked()
+	s.Problems = s.Health.Texts(func(p health.Problem) bool { return p.Severity != health.Notice && p.Code != health.RedundancyReduced })
+	s.Placement = s.Health.Texts(func(p health.Problem) bool { return p.Code == health.PlacementLimited })
+	s.Notes = s.Health.Texts(func(p health.Problem) bool { return p.Code == health.CleanupNeeded || p.Code == health.DriveReadErrors })
 }
 
-// maxGroupLines limits the number of messages about individual groups, because a single failure
-// usually affects many groups.
-const maxGroupLines = 6
+// UnmarshalJSON decodes a status. Release 0.4.0 and earlier report their problems only as text, from
+// which it builds the list.
+func (s *Status) UnmarshalJSON(data []byte) error {
+	type fields Status // has no methods
+	if err := json.Unmarshal(data, (*fields)(s)); err != nil || s.Health != nil {
+		return err
+	}
+	var l health.List
+	addTexts(&l, health.Other, wholeCluster(), "", s.Problems)
+	addTexts(&l, health.PlacementLimited, wholeCluster(), "", s.Placement)
+	addTexts(&l, health.CleanupNeeded, wholeCluster(), "", s.Notes)
+	addSlowdowns(&l, s.Slow)
+	s.setProblems(l)
+	return nil
+}
 
-// summarizeGroupProblems describes the problems of all groups. Replicas on offline drives are
-// counted rather than listed, because those drives are reported separately.
-func (cs *clusterState) summarizeGroupProblems() (lines []string) {
-	short, more := 0, 0
-	for i := range cs.groups {
-		g := cs.groups[i]
-		away := slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return !cs.Alive(m.Drive) })
-		if away {
-			short++
-			g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return !cs.Alive(m.Drive) })
+// addTexts adds one problem for each text, which includes its remedy.
+func addTexts(l *health.List, code health.Code, subject health.Subject, prefix string, texts []string) {
+	for _, text := range texts {
+		l.Add(code, subject, "", "%s%s", prefix, text)
+	}
+}
+
+// addAvailabilityProblem adds the worst way in which requests fail, if any do.
+func (cs *clusterState) addAvailabilityProblem(l *health.List, t Tolerance) {
+	switch lost := cs.groupsWithoutQuorum(); {
+	case lost > 0:
+		l.Add(health.QuorumLost, wholeCluster(), "Bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`",
+			"%d of %d metadata groups have lost their quorum", lost, len(cs.groups))
+	case len(cs.View.Drives) == 0:
+	case t.Reads < 0 && cs.metadataTolerance(driveDomain) < 0 && cs.readTolerance(driveDomain, false) >= 0:
+		l.Add(health.GroupLeaderless, wholeCluster(), "An election takes seconds if a quorum of its replicas is reachable; otherwise bring the missing nodes and drives back",
+			"requests for some objects are blocked, because their metadata group has no leader")
+	case t.Reads < 0:
+		l.Add(health.DataUnavailable, wholeCluster(), "Bring them back", "too many drives are missing, so some data may be unreadable")
+	case t.Writes < 0:
+		l.Add(health.WritesFailing, wholeCluster(), "Bring drives back, or add more",
+			"writes fail, because too few drives can accept data: scheme %s needs %d", cs.View.Scheme, cs.View.Scheme.WriteQuorum())
+	}
+}
+
+// addObjectProblems adds the problems that repair, scrub and rebalancing have found.
+func (s *Status) addObjectProblems(l *health.List) {
+	if n := s.Repair.LostData; n > 0 {
+		l.Add(health.ObjectsLost, wholeCluster(), "`holdfast admin lost` lists them. Bring their drives back, or restore or delete them",
+			"%d objects or parts cannot be read, because too few of their shards are left", n)
+	}
+	if n := s.Scrub.DamagedObjects; n > 0 {
+		l.Add(health.ObjectsCorrupt, wholeCluster(), "Restore or delete them, and run `holdfast admin scrub --deep` again",
+			"the last deep scrub found %d corrupt objects, which are listed in the logs", n)
+	}
+	if n := max(s.Scrub.Undecided, s.Repair.DisputedData); n > 0 {
+		l.Add(health.ShardsInconsistent, wholeCluster(), "Run `holdfast admin scrub --deep`; if the logs list SSE-C objects, read them with their keys and run it again",
+			"%d objects or parts have inconsistent shards, so they cannot be repaired and may not survive the loss of a drive", n)
+	}
+	if n := s.Rebalance.WaitingShards; n > 0 {
+		l.Add(health.ShardsUnplaceable, wholeCluster(), "Bring drives back, or add more", "%d shards cannot move, because no drive can accept them", n)
+	}
+	switch {
+	case !slices.ContainsFunc(s.Scrub.Nodes, func(n NodeScrub) bool { return n.Overrun }):
+	case s.Scrub.Paused:
+		l.Add(health.ScrubPaused, wholeCluster(), "Run `holdfast admin scrub resume`", "the scrub is paused and will not finish within its interval")
+	default:
+		l.Add(health.ScrubSlow, wholeCluster(), "Raise `holdfast admin scrub rate`, or --scrub-interval if the disks are busy",
+			"the scrub is too slow to finish within its interval")
+	}
+}
+
+// addJobProblems adds the background work that fails or makes no progress.
+func (s *Status) addJobProblems(l *health.List) {
+	for _, j := range s.Jobs {
+		subject, since := health.Subject{Job: j.Name}, j.Since.UTC().Format(time.DateTime)
+		switch j.State {
+		case jobs.Failing:
+			l.Add(health.JobFailing, subject, "Fix the cause; the job retries automatically", "the %s job has been failing since %s UTC: %s", j.Name, since, j.LastError)
+		case jobs.Stalled:
+			l.Add(health.JobStalled, subject, "Check for drives or nodes that do not respond", "the %s job has made no progress since %s UTC", j.Name, since)
 		}
-		for _, t := range cs.groupProblems(&g) {
-			if len(lines) < maxGroupLines {
-				lines = append(lines, fmt.Sprintf("metadata group %d: %s", g.Group, t))
-			} else {
-				more++
-			}
+	}
+	if c := s.Schemes; c != nil && c.Failed > 0 {
+		l.Add(health.ReencodeFailing, wholeCluster(), "Fix the cause; they are retried automatically", "%d objects or parts could not be re-encoded: %s", c.Failed, c.LastError)
+	}
+	if s.Backup != nil && s.Backup.Overdue {
+		l.Add(health.BackupOverdue, wholeCluster(), "Run `holdfast admin metadata backup` to write it or see why it fails", "the metadata backup is overdue")
+	}
+}
+
+// addUpgradeProblem warns if the restart of a node, which an upgrade needs, would stop writes.
+func (o *Operator) addUpgradeProblem(l *health.List, cs *clusterState, nodes *Tolerance) {
+	step, narrows := o.upgradeState(cs.View).Step, cs.View.Level >= release.SchemeChanges
+	upgrading := step == StepReplace || step == StepFinish && !narrows
+	if !upgrading || nodes == nil || nodes.Writes != 0 || slices.ContainsFunc(cs.activeStorageNodes(), isDown) {
+		return
+	}
+	remedy := "Restart the nodes when clients can wait"
+	if !narrows {
+		remedy += ". Once all are upgraded, run `holdfast admin upgrade finish`, which allows writes with a narrower scheme"
+	}
+	l.Add(health.UpgradePausesWrites, wholeCluster(), remedy, "an upgrade is in progress, and writes fail while any node is down")
+}
+
+// mergeJobs combines the jobs of all nodes by name.
+func mergeJobs(reports []nodeReport) []jobs.Status {
+	byName := map[string][]jobs.Status{}
+	for i := range reports {
+		for _, j := range reports[i].Jobs {
+			byName[j.Name] = append(byName[j.Name], j)
 		}
 	}
-	if more > 0 {
-		lines = append(lines, fmt.Sprintf("and %d more metadata group problems, see `holdfast admin status --groups`", more))
+	all := []jobs.Status{}
+	for _, name := range slices.Sorted(maps.Keys(byName)) {
+		all = append(all, jobs.Merge(byName[name]...))
 	}
-	if short > 0 {
-		lines = append(lines, fmt.Sprintf("%d of %d metadata groups have replicas on unreachable or lost drives", short, len(cs.groups)))
-	}
-	return lines
+	return all
 }
 
 // formatDuration formats d without trailing zero units, for example "15m" instead of "15m0s".
@@ -109,96 +167,4 @@ func formatDuration(d time.Duration) string {
 		text = strings.TrimSuffix(text, "0m")
 	}
 	return text
-}
-
-// formatReason returns reason in parentheses with a leading space, or "" if reason is empty.
-func formatReason(reason string) string {
-	if reason == "" {
-		return ""
-	}
-	return " (" + reason + ")"
-}
-
-// diskAdvice is the default advice for a failed drive.
-const diskAdvice = "Check the disk. The node reopens the drive once the disk works; after a remount or replacement, restart the node"
-
-// listProblems returns human-readable descriptions of the cluster's problems and their remedies,
-// most severe first.
-func (o *Operator) listProblems(cs *clusterState, reports []nodeReport, s *Status) (problems []string) {
-	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
-	if n := cs.groupsWithoutQuorum(); n > 0 {
-		addProblem("%d of %d metadata groups have lost their quorum: bring the missing nodes and drives back. Only if they are permanently lost, see `holdfast admin revive`", n, len(cs.groups))
-	} else if t := s.Redundancy.MayFail.Drives; t.Reads < 0 && len(cs.View.Drives) > 0 {
-		if cs.metadataTolerance(driveDomain) < 0 && cs.readTolerance(driveDomain, false) >= 0 {
-			addProblem("requests for some objects are blocked, because their metadata group has no leader. An election takes seconds if a quorum of its replicas is reachable; otherwise bring the missing nodes and drives back")
-		} else {
-			addProblem("too many drives are missing: some data may be unreadable until they are back")
-		}
-	} else if t.Writes < 0 && len(cs.View.Drives) > 0 {
-		addProblem("writes fail, because too few drives can accept data: scheme %[2]s needs %[1]d. Bring drives back, or add more", cs.View.Scheme.WriteQuorum(), cs.View.Scheme)
-	}
-	if n := s.Repair.LostData; n > 0 {
-		addProblem("%d objects or parts cannot be read, because too few of their shards are left: `holdfast admin lost` lists them. Bring their drives back, or restore or delete them", n)
-	}
-	if slices.ContainsFunc(s.Scrub.Nodes, func(n NodeScrub) bool { return n.Overrun }) {
-		if s.Scrub.Paused {
-			addProblem("the scrub is paused and will not finish within its interval: run `holdfast admin scrub resume`")
-		} else {
-			addProblem("the scrub is too slow to finish within its interval: raise `holdfast admin scrub rate`, or --scrub-interval if the disks are busy")
-		}
-	}
-	if n := s.Scrub.DamagedObjects; n > 0 {
-		addProblem("the last deep scrub found %d corrupt objects, which are listed in the logs: restore or delete them, and run `holdfast admin scrub --deep` again", n)
-	}
-	if n := max(s.Scrub.Undecided, s.Repair.DisputedData); n > 0 {
-		addProblem("%d objects or parts have inconsistent shards, so they cannot be repaired and may not survive the loss of a drive. "+
-			"Run `holdfast admin scrub --deep`; if the logs list SSE-C objects, read them with their keys and run it again", n)
-	}
-	for i := range reports {
-		if r := &reports[i]; r.err != nil {
-			cause := "is unreachable"
-			if r.node.Alive {
-				cause = "did not respond in time"
-			}
-			addProblem("node %s %s: start it, or check its log, its CPU load and its network. The stats shown here do not include it", cs.nodeName(r.node.ID), cause)
-		} else if r.Losses {
-			addProblem("a drive of node %s has lost shards. A scrub is identifying them so that they can be rebuilt from other drives", cs.nodeName(r.node.ID))
-		}
-		if n := reports[i].Unreached - countUnreachableDrives(cs.View); n > 0 {
-			addProblem("node %s cannot reach %d drives that other nodes can. This is normal for a few seconds after their node restarts; otherwise check the network", cs.nodeName(reports[i].node.ID), n)
-		}
-		for _, c := range reports[i].Corrupt {
-			addProblem("metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s. If this persists, bring missing drives back; if none is missing, this may be the only copy of the metadata: see \"Damaged metadata\" in docs/lost-drives.md",
-				cs.nodeName(reports[i].node.ID), c.Path, c.Reason)
-		}
-	}
-	for i := range cs.View.Drives {
-		d := &cs.View.Drives[i]
-		name := fmt.Sprintf("drive %s (%s:%s)", d.ID.String()[:shortIDLen], cs.nodeName(d.Node), d.Status.Path)
-		n := cs.nodeByID(d.Node)
-		switch {
-		case d.State == metapb.Drive_GONE && !d.Removed:
-			addProblem("%s is lost%s; its data is being rebuilt on other drives", name, formatReason(d.Status.Reason))
-		case !isInUse(d):
-		case d.Status.Out && n != nil && n.Alive:
-			addProblem("%s is offline: %s. %s", name, d.Status.Reason, cmp.Or(cs.advice[d.ID], diskAdvice))
-		case !d.Alive:
-			then := fmt.Sprintf("if it is not back within %s, its data will be rebuilt on other drives", formatDuration(o.repairDelay(cs.View.Settings)))
-			if !cs.CanRebuild(d.ID) {
-				then = fmt.Sprintf("bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", cs.View.Scheme)
-			}
-			addProblem("%s is unreachable since %s UTC%s; %s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason), then)
-		case d.Status.ReadOnly && d.Metadata:
-			addProblem("metadata %s is full, so uploads to its groups fail: %s. Delete objects, or add a larger metadata drive and drain this one", name, d.Status.Reason)
-		case d.Status.ReadOnly:
-			addProblem("%s is full: %s. Delete objects, add drives, or move other files off its file system", name, d.Status.Reason)
-		case cs.Disposition(d.ID) == shardmove.Leaving && cs.View.Settings.GetRebalancePaused():
-			addProblem("%s cannot be drained, because data movement is paused; run `holdfast admin rebalance resume`", name)
-		}
-	}
-	problems = slices.Concat(problems, cs.summarizeGroupProblems(), cs.metadataCopyProblems(s.Metadata))
-	if n := s.Rebalance.WaitingShards; n > 0 {
-		addProblem("%d shards cannot move, because no drive can accept them: bring drives back, or add more", n)
-	}
-	return problems
 }

@@ -4,8 +4,10 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/metabackup"
 	"holdfast/cluster/repair"
+	"holdfast/internal/health"
 	"holdfast/internal/telemetry"
 )
 
@@ -41,8 +43,13 @@ type Condition struct {
 	Unopened []UnopenedDrive `json:"unopened,omitempty"`
 	// Corrupt lists the drives whose metadata is corrupt and awaiting repair.
 	Corrupt []CorruptDrive `json:"corrupt,omitempty"`
-	// Problems describes the node's problems and how to fix each one.
-	Problems []string `json:"problems,omitempty"`
+	// Health lists the node's problems. Problems repeats them as text, for release 0.4.0 and earlier.
+	Health   health.List `json:"health,omitempty"`
+	Problems []string    `json:"problems,omitempty"`
+	// Jobs describes the node's background jobs.
+	Jobs []jobs.Status `json:"jobs,omitempty"`
+	// RootDigest identifies the node's root credentials. It is keyed with the cluster's root key.
+	RootDigest string `json:"root_digest,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the node's health.
 	Notes []string `json:"notes,omitempty"`
 	// Backups is nil for releases without metadata backups.
@@ -62,6 +69,7 @@ type UnopenedDrive struct {
 
 // CorruptDrive is a drive whose metadata is awaiting repair.
 type CorruptDrive struct {
+	ID     string `json:"id,omitempty"`
 	Path   string `json:"path"`
 	Reason string `json:"reason"` // why the repair has not happened yet
 }
@@ -79,6 +87,7 @@ func (o *Operator) Progress() Progress {
 	p := Progress{Version: o.cfg.Version, Unreached: countUnreachableDrives(o.cfg.Layout.View())}
 	if o.cfg.Condition != nil {
 		p.Condition = o.cfg.Condition()
+		p.Problems = append(p.Problems, p.Health.Texts(func(health.Problem) bool { return true })...)
 	}
 	if o.cfg.Healed != nil {
 		p.Healed = o.cfg.Healed()
@@ -127,7 +136,7 @@ func (o *Operator) localScrubStatus(stats repair.Stats) NodeScrub {
 	now := o.cfg.Repair.ScrubProgress()
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: stats.Scrubs, Last: stats.LastScrub, Resumed: stats.Resumed, Incomplete: stats.Incomplete,
 		ScrubFindings: ScrubFindings{Verified: stats.Verified, Damaged: stats.Damaged, SilentlyCorrupt: stats.Inconsistent, Undecided: stats.Undecided, Unread: stats.Unread,
-			ReadObjects: stats.Objects.Read, DamagedObjects: stats.Objects.Damaged, ClosedObjects: stats.Objects.Closed, UnreadObjects: stats.Objects.Unread}}
+			Unrecoverable: stats.Unrecoverable, ReadObjects: stats.Objects.Read, DamagedObjects: stats.Objects.Damaged, ClosedObjects: stats.Objects.Closed, UnreadObjects: stats.Objects.Unread}}
 	s.Overrun, s.LimitPerDrive = now.Overrun, now.BytesPerSecond
 	v := o.cfg.Layout.View()
 	for i := range v.Drives {

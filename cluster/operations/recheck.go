@@ -1,9 +1,13 @@
 package operations
 
 import (
+	"bytes"
 	"context"
+	"slices"
 	"time"
 
+	"holdfast/cluster"
+	"holdfast/internal/health"
 	"holdfast/internal/wait"
 )
 
@@ -27,4 +31,19 @@ func (o *Operator) Status(ctx context.Context) Status {
 		s = o.collectStatus(ctx)
 	}
 	return s
+}
+
+// maxProblemReporters is the number of nodes that export the cluster's problems as a metric. Each
+// of them queries all nodes, so the cost would be quadratic if every node did.
+const maxProblemReporters = 3
+
+// ProblemsForMetrics returns the cluster's problems, or nil if other nodes report them.
+func (o *Operator) ProblemsForMetrics() health.List {
+	before := slices.DeleteFunc(o.otherLiveNodes(), func(n *cluster.NodeView) bool { return bytes.Compare(n.ID[:], o.cfg.Node[:]) > 0 })
+	if len(before) >= maxProblemReporters {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), 2*nodeTimeout)
+	defer cancel()
+	return o.collectStatus(ctx).Health
 }

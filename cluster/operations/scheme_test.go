@@ -27,6 +27,15 @@ func newChangeableCluster(t *testing.T, scheme string, replicas int, perNode ...
 	}
 	c := newFakeCluster(t, s, perNode)
 	c.assignReplicas(replicas)
+	c.allowSchemeChanges()
+	return c, c.newOperator(func(cfg *Config) {
+		cfg.Rebalance = &fakeWorker{progress: rebalance.Progress{Limit: 10, Surveyed: true}}
+	})
+}
+
+// allowSchemeChanges raises the protocol level, and counts the data by scheme.
+func (c *fakeCluster) allowSchemeChanges() {
+	t := c.t
 	layout, err := c.store.Query(t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{}}})
 	if err != nil {
 		t.Fatal(err)
@@ -41,9 +50,6 @@ func newChangeableCluster(t *testing.T, scheme string, replicas int, perNode ...
 			t.Fatal(err)
 		}
 	}
-	return c, c.newOperator(func(cfg *Config) {
-		cfg.Rebalance = &fakeWorker{progress: rebalance.Progress{Limit: 10, Surveyed: true}}
-	})
 }
 
 func mustSetScheme(t *testing.T, o *Operator, scheme string) SchemePlan {

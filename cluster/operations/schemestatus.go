@@ -2,7 +2,6 @@ package operations
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -201,12 +200,4 @@ func (cs *clusterState) replicaProgress() (wanted, groupsLeft int) {
 		}
 	}
 	return wanted, groupsLeft
-}
-
-// problems returns a message if re-encoding fails.
-func (s *SchemeStatus) problems() []string {
-	if s == nil || s.Failed == 0 {
-		return nil
-	}
-	return []string{fmt.Sprintf("%d objects or parts could not be re-encoded and will be retried: %s", s.Failed, s.LastError)}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/internal/health"
 	"holdfast/internal/id"
 	"holdfast/internal/latency"
 	"holdfast/internal/plaintext"
@@ -30,6 +31,15 @@ type Slowdown struct {
 	Drive   string `json:"drive,omitempty"`
 	Peer    string `json:"peer,omitempty"`
 	Message string `json:"message"`
+	nodeID  string
+}
+
+// addSlowdowns adds a problem for each slowdown.
+func addSlowdowns(l *health.List, all []Slowdown) {
+	codes := map[string]health.Code{SlowDrive: health.DriveSlow, SlowLink: health.LinkSlow}
+	for _, s := range all {
+		l.Add(cmp.Or(codes[s.Kind], health.NodeOverloaded), health.Subject{Node: s.nodeID, Drive: s.Drive}, "", "%s", s.Message)
+	}
 }
 
 const (
@@ -114,7 +124,7 @@ func markOverloaded(nodes []*nodeLoad) (found []Slowdown) {
 		}
 		n.overloaded = true
 		name := displayName(n.node)
-		found = append(found, Slowdown{Kind: SlowCPU, Node: name, Message: "node " + name + " is overloaded: " + text})
+		found = append(found, Slowdown{Kind: SlowCPU, Node: name, nodeID: n.node.ID.String(), Message: "node " + name + " is overloaded: " + text})
 	}
 	return found
 }
@@ -129,7 +139,7 @@ func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []
 		}
 		n := reports[i].node
 		if reports[i].stalled {
-			found = append(found, Slowdown{Kind: SlowCPU, Node: displayName(n), Message: fmt.Sprintf(
+			found = append(found, Slowdown{Kind: SlowCPU, Node: displayName(n), nodeID: n.ID.String(), Message: fmt.Sprintf(
 				"node %s is overloaded, suspended or still starting: its network works, but its process does not respond. "+
 					"Check its CPU limit, its memory and the other processes on its machine", displayName(n))})
 			continue
@@ -139,7 +149,7 @@ func findStrugglingNodes(reports []nodeReport, responding []*nodeLoad) (found []
 			checks = checks.Add(from.Peers[n.PeerAddress])
 		}
 		if checks.CountAbove(linkLimits.absolute) >= max(minSlowCalls, checks.Count()/4) {
-			found = append(found, Slowdown{Kind: SlowNode, Node: displayName(n), Message: fmt.Sprintf(
+			found = append(found, Slowdown{Kind: SlowNode, Node: displayName(n), nodeID: n.ID.String(), Message: fmt.Sprintf(
 				"node %s is overloaded or has a slow network: health checks take %s, and it did not respond in time. "+
 					"To see whether it is overloaded, run `holdfast admin status --endpoint %s`", displayName(n), latency.Round(checks.Mean()), plaintext.ShellWord(n.S3Address, "HOST:PORT"))})
 		}
@@ -229,7 +239,7 @@ func findSlowDrives(v *cluster.View, nodes []*nodeLoad) (found []Slowdown) {
 		for _, d := range drives {
 			if text := d.describeSlowness(&typical); text != "" {
 				name := displayName(d.owner.node)
-				found = append(found, Slowdown{Kind: SlowDrive, Node: name, Drive: d.ID.String(), Message: fmt.Sprintf(
+				found = append(found, Slowdown{Kind: SlowDrive, Node: name, nodeID: d.Node.String(), Drive: d.ID.String(), Message: fmt.Sprintf(
 					"drive %s:%s is slow: %s. Check the disk with smartctl and iostat, and drain it if it is failing", name, d.Status.Path, text)})
 			}
 		}
@@ -309,7 +319,7 @@ func findSlowLinks(nodes []*nodeLoad) (found []Slowdown) {
 	isolated := func(n *nodeLoad) bool { return inbound[n] > 1 && len(slowInbound[n]) == inbound[n] }
 	for _, n := range nodes {
 		if name := displayName(n.node); isolated(n) {
-			found = append(found, Slowdown{Kind: SlowLink, Node: name, Message: describe("to node "+name, lowerQuantile(slowInbound[n], 2))})
+			found = append(found, Slowdown{Kind: SlowLink, Node: name, nodeID: n.node.ID.String(), Message: describe("to node "+name, lowerQuantile(slowInbound[n], 2))})
 		}
 	}
 	reported := map[[2]*nodeLoad]bool{}
@@ -317,7 +327,7 @@ func findSlowLinks(nodes []*nodeLoad) (found []Slowdown) {
 		if !isolated(l.from) && !isolated(l.to) && !reported[[2]*nodeLoad{l.to, l.from}] {
 			reported[[2]*nodeLoad{l.from, l.to}] = true
 			node, peer := displayName(l.to.node), displayName(l.from.node)
-			found = append(found, Slowdown{Kind: SlowLink, Node: node, Peer: peer, Message: describe("between "+node+" and "+peer, l.Mean())})
+			found = append(found, Slowdown{Kind: SlowLink, Node: node, nodeID: l.to.node.ID.String(), Peer: peer, Message: describe("between "+node+" and "+peer, l.Mean())})
 		}
 	}
 	return found

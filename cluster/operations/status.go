@@ -3,7 +3,9 @@ package operations
 import (
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/metabackup"
+	"holdfast/internal/health"
 )
 
 // Status is a snapshot of the cluster's state. Its JSON encoding is a stable interface, so field
@@ -30,6 +32,11 @@ type Status struct {
 	Metadata *MetadataStatus `json:"metadata,omitempty"`
 	// Backup describes the metadata backups.
 	Backup *metabackup.Status `json:"metadata_backup,omitempty"`
+	// Jobs describes the background jobs, each combined over all nodes.
+	Jobs []jobs.Status `json:"jobs"`
+	// Health lists all problems, with causes before their symptoms. Placement, Notes and Problems
+	// repeat parts of it as text.
+	Health health.List `json:"problems"`
 	// Placement lists the reasons why data cannot be spread as intended.
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
@@ -271,7 +278,9 @@ type ScrubFindings struct {
 	// Undecided counts the objects or parts whose shards are inconsistent and whose corrupt shard
 	// cannot be identified.
 	Undecided int64 `json:"undecided_data,omitempty"`
-	Unread    int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
+	// Unrecoverable counts the objects or parts that have more corrupt or missing shards than parity.
+	Unrecoverable int64 `json:"unrecoverable_data,omitempty"`
+	Unread        int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
 	// The following fields hold the results of a deep scrub. ReadObjects counts intact objects, and
 	// DamagedObjects counts checksum failures. ClosedObjects counts objects that require a client's
 	// key, and UnreadObjects counts objects that could not be read.

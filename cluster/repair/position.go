@@ -13,7 +13,7 @@ import (
 //	             During a scrub, share: its groups; group and after: the last completed data ID;
 //	             records: the number of data IDs completed in that group;
 //	             began; requested: the time of an operator's request; passing: the drives are being read;
-//	             deep; and its results so far: failed, unread, undecided, objects
+//	             deep; and its results so far: failed, unread, undecided, unrecoverable, objects
 //	sweep-DRIVE  data and index: the last shard that was checked
 const positionCollection = "repair"
 

@@ -88,6 +88,7 @@ func (r *Repairer) refreshQueues() {
 		return
 	}
 	r.writableDrives = writable
+	clear(r.unreadable) // a drive may have brought shards back; otherwise the repair finds the data again
 	for _, q := range r.queues {
 		q.notBefore = time.Time{}
 		for data, p := range q.postponed {

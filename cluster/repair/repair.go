@@ -145,23 +145,24 @@ const (
 
 // Stats holds the repair counters accumulated since the process started.
 type Stats struct {
-	Queued       int64        // data IDs queued or waiting for a drive at the last poll; estimated for long queues
-	Lost         int64        // data IDs with too few shards left; unlike Queued, this includes abandoned data
-	Disputed     int64        // queued data IDs whose shards are inconsistent
-	Garbage      int64        // data IDs on the garbage lists at the last poll
-	Rebuilt      int64        // shards rebuilt
-	Failed       int64        // failed repair attempts, which are retried later
-	Reclaimed    int64        // data IDs whose shards were deleted
-	Orphans      int64        // shards deleted by the sweep
-	Verified     int64        // shards read by scrubs
-	Unread       int64        // shards that the last scrub could not read or compare because drives did not respond
-	Damaged      int64        // shards that scrubs found to be corrupt or missing
-	Inconsistent int64        // shards found to be inconsistent with the other shards of their data
-	Undecided    int64        // inconsistent data IDs whose corrupt shards the last scrub could not identify
-	Objects      ObjectCounts // results of the last scrub if it was deep; Damaged persists until the next deep scrub
-	Scrubs       int64        // completed scrubs
-	LastScrub    time.Time
-	Resumed      bool // the last scrub started before this process did
+	Queued        int64        // data IDs queued or waiting for a drive at the last poll; estimated for long queues
+	Lost          int64        // data IDs with too few shards left; unlike Queued, this includes abandoned data
+	Disputed      int64        // queued data IDs whose shards are inconsistent
+	Garbage       int64        // data IDs on the garbage lists at the last poll
+	Rebuilt       int64        // shards rebuilt
+	Failed        int64        // failed repair attempts, which are retried later
+	Reclaimed     int64        // data IDs whose shards were deleted
+	Orphans       int64        // shards deleted by the sweep
+	Verified      int64        // shards read by scrubs
+	Unread        int64        // shards that the last scrub could not read or compare because drives did not respond
+	Damaged       int64        // shards that scrubs found to be corrupt or missing
+	Inconsistent  int64        // shards found to be inconsistent with the other shards of their data
+	Undecided     int64        // inconsistent data IDs whose corrupt shards the last scrub could not identify
+	Unrecoverable int64        // data IDs that had too few shards left in the last scrub
+	Objects       ObjectCounts // results of the last scrub if it was deep; Damaged persists until the next deep scrub
+	Scrubs        int64        // completed scrubs
+	LastScrub     time.Time
+	Resumed       bool // the last scrub started before this process did
 	// Incomplete is true if the last scrub could not read everything.
 	Incomplete bool
 
@@ -200,6 +201,7 @@ type Repairer struct {
 	// unverified tracks the data IDs that were rebuilt without verification. Each value lists the
 	// indexes of the shards that were unreadable during the rebuild.
 	unverified     map[id.Data][]int
+	unreadable     map[id.Data]unreadableData
 	queues         map[uint32]*queueState
 	writableDrives []id.Drive // drives that accepted shards in the last iteration
 	offline        downtimeTracker
@@ -229,7 +231,7 @@ func New(cfg Config) (*Repairer, error) {
 	r := &Repairer{
 		shared: &shared{cfg: cfg}, kick: make(chan struct{}, 1), warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
 		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, offline: downtimeTracker{byDrive: map[id.Drive]time.Duration{}},
-		scans: map[driveGroup]*lostDriveScan{}, queues: map[uint32]*queueState{},
+		scans: map[driveGroup]*lostDriveScan{}, queues: map[uint32]*queueState{}, unreadable: map[id.Data]unreadableData{},
 		batchSlots: semaphore.NewWeighted(batchesInFlight), window: semaphore.NewWeighted(rebuildWindow),
 		stopped: make(chan struct{}), failedHelpers: map[id.Node]time.Time{},
 	}

@@ -130,15 +130,16 @@ type scrubPosition struct {
 	Passing   bool      `json:"passing,omitempty"` // the drives' passes have started, but no group has
 	// Share lists the groups that were assigned to this node when the scrub started. The assignment
 	// may be different after a restart.
-	Share     []uint32           `json:"share,omitempty"`
-	Group     uint32             `json:"group,omitempty"`   // current group; lower ones are done, and 0 means not started
-	After     []byte             `json:"after,omitempty"`   // last completed data ID in Group
-	Records   int64              `json:"records,omitempty"` // number of data IDs up to After
-	Failed    bool               `json:"failed,omitempty"`
-	Unread    int64              `json:"unread,omitempty"`
-	Undecided int64              `json:"undecided,omitempty"`
-	Objects   ObjectCounts       `json:"objects,omitzero"`
-	Standing  unresolvedFindings `json:"standing,omitzero"`
+	Share         []uint32           `json:"share,omitempty"`
+	Group         uint32             `json:"group,omitempty"`   // current group; lower ones are done, and 0 means not started
+	After         []byte             `json:"after,omitempty"`   // last completed data ID in Group
+	Records       int64              `json:"records,omitempty"` // number of data IDs up to After
+	Failed        bool               `json:"failed,omitempty"`
+	Unread        int64              `json:"unread,omitempty"`
+	Undecided     int64              `json:"undecided,omitempty"`
+	Unrecoverable int64              `json:"unrecoverable,omitempty"`
+	Objects       ObjectCounts       `json:"objects,omitzero"`
+	Standing      unresolvedFindings `json:"standing,omitzero"`
 
 	savedAt time.Time
 	passes  map[id.Drive]drivePass // nil if the scrub does not use passes
@@ -167,7 +168,9 @@ func (r *scrubber) positionName() string {
 func (r *scrubber) checkpointScrub(ctx context.Context, pos *scrubPosition) {
 	st := r.repairer.Stats()
 	pos.Standing, pos.savedAt = unresolvedFindings{st.Undecided, st.Objects.Damaged}, r.cfg.Now()
-	r.updateStats(func(s *Stats) { pos.Unread, pos.Undecided, pos.Objects = s.Unread, s.Undecided, s.Objects })
+	r.updateStats(func(s *Stats) {
+		pos.Unread, pos.Undecided, pos.Unrecoverable, pos.Objects = s.Unread, s.Undecided, s.Unrecoverable, s.Objects
+	})
 	if ctx.Err() == nil { // a canceled scrub may have skipped shards
 		newPosition[*scrubPosition](r.cfg.Metadata, r.positionName()).Save(ctx, pos)
 	}
@@ -261,7 +264,7 @@ func (r *scrubber) scrubFrom(ctx context.Context, pos *scrubPosition) error {
 	begin, before, resumed := r.cfg.Now(), r.repairer.Stats(), pos.resumable()
 	r.updateStats(func(s *Stats) {
 		r.unresolved = unresolvedFindings{before.Undecided, before.Objects.Damaged}
-		s.Undecided, s.Unread, s.Objects = pos.Undecided, pos.Unread, pos.Objects
+		s.Undecided, s.Unread, s.Unrecoverable, s.Objects = pos.Undecided, pos.Unread, pos.Unrecoverable, pos.Objects
 	})
 	if !resumed {
 		pos.DueMs = begin.UnixMilli()
@@ -308,6 +311,7 @@ func (r *scrubber) scrubFrom(ctx context.Context, pos *scrubPosition) error {
 	}
 	st := r.repairer.Stats()
 	r.repairer.Wake()
+	r.repairer.pruneUnreadable()
 	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
 	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
 	if !complete {
@@ -367,6 +371,9 @@ func (r *scrubber) scrubMetadata(ctx context.Context) bool {
 			err := r.cfg.ScrubDrive(ctx, d)
 			if err == nil || ctx.Err() != nil {
 				return nil //nolint:nilerr // a canceled scrub has found no damage
+			}
+			if drive.Status().Out { // the drive's own status gives the reason, such as a missing mount
+				return err
 			}
 			r.updateStats(func(st *Stats) { st.Damaged++ })
 			r.cfg.Logger.Error("metadata on a drive is corrupt and could not be rebuilt; check the disk", "drive", d, "error", err)

@@ -149,7 +149,11 @@ func (r *scrubber) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 	if rec == nil { // deleted in the meantime
 		return true, true
 	}
+	readable := r.repairer.checkReadable(ctx, ref, found.bad)
 	r.updateStats(func(s *Stats) {
+		if !readable {
+			s.Unrecoverable++
+		}
 		s.Verified += int64(len(ref.Drives) - len(found.unreachable) - found.notCompared)
 		s.Damaged += int64(len(found.bad))
 		s.Inconsistent += int64(len(found.inconsistent))

@@ -184,7 +184,7 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 	if err != nil {
 		return false, err
 	}
-	if r.countReadable(ctx, ref, found.bad) < ref.Layout.K {
+	if !r.checkReadable(ctx, ref, found.bad) {
 		return false, errDataLost
 	}
 	if r.outvotedByUnverified(ref.Data, found.inconsistent) {

@@ -27,6 +27,8 @@ func healthySeries() map[string]string {
 			"holdfast_s3_requests_total{code=200}": "0+60x%d", "holdfast_s3_requests_total{code=500}": "0x%d", "holdfast_events_backlog_seconds{target=t}": "0x%d",
 			"holdfast_events_dropped_total{target=t}": "0x%d", "holdfast_replication_failed_total{target=t}": "0x%d",
 
+			"holdfast_problems{code=redundancy-reduced,severity=warning}": "0x%d", "holdfast_problems{code=cleanup-needed,severity=notice}": "1x%d",
+
 			"holdfast_audit_coverage_seconds": "700000x%d", "holdfast_audit_changes_coverage_seconds": "9000000x%d", "holdfast_audit_min_coverage_seconds": "604800x%d",
 		} {
 			all[nodeSeries(series, node)] = values
@@ -54,8 +56,10 @@ func healthySeries() map[string]string {
 func nodeSeries(series, node string) string {
 	name, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
 	text := fmt.Sprintf("%s{instance=%q,job=%q", name, node, "holdfast")
-	if label, value, found := strings.Cut(labels, "="); found {
-		text += fmt.Sprintf(",%s=%q", label, value)
+	for pair := range strings.SplitSeq(labels, ",") {
+		if label, value, found := strings.Cut(pair, "="); found {
+			text += fmt.Sprintf(",%s=%q", label, value)
+		}
 	}
 	return text + "}"
 }
@@ -75,29 +79,24 @@ func TestAlertsFire(t *testing.T) {
 		t.Fatal(err)
 	}
 	faults := map[string]map[string]string{ // series overrides for node a, by alert
-		"NodeDown":             {"up": "0x%d"},
-		"DriveOut":             {"holdfast_drive_up{path=/d}": "0x%d"},
-		"RedundancyNotFull":    {"holdfast_full_redundancy": "0x%d"},
-		"RepairFails":          {"holdfast_full_redundancy": "0x%d", "holdfast_repair_failed_total": "0+1x%d"},
-		"DriveNearlyFull":      {"holdfast_drive_free_bytes{path=/d}": "5x%d"},
-		"MetadataDriveFilling": {"holdfast_drive_free_bytes{path=/d}": "20x%d", "holdfast_drive_metadata{path=/d}": "1x%d"},
-		"StandbyBehind":        {"holdfast_group_standby_lag_seconds{group=1}": "100x%d"},
-		"DriveFull":            {"holdfast_drive_read_only{path=/d}": "1x%d"},
-		"DamageFound":          {"holdfast_scrub_damaged_shards_total": "0+100x%d"},
-		"WrongBytes":           {"holdfast_shards_mended_total": "0+1x%d"},
-		"ObjectsDamaged":       {"holdfast_scrub_undecided_data": "1x%d"},
-		"ObjectsLost":          {"holdfast_lost_data": "3x%d"},
-		"ScrubOverdue":         {"holdfast_last_scrub_timestamp_seconds": "1x%d"},
-		"CertificateExpires":   {"holdfast_certificate_expiry_timestamp_seconds": "600000x%d"},
-		"ServerErrors":         {"holdfast_s3_requests_total{code=500}": "0+6x%d"},
-		"DriveSlow":            {"holdfast_drive_operation_seconds_sum{operation=sync}": "0+400x%d"},
-		"PeerSlow":             {"holdfast_peer_round_trip_seconds_sum{peer=p}": "0+30x%d"},
-		"NodeStarved":          {"holdfast_cpu_wait_seconds_total": "0+100x%d"},
-		"AuditLogShort":        {"holdfast_audit_coverage_seconds": "3600x%d"},
-		"AuditChangesShort":    {"holdfast_audit_changes_coverage_seconds": "3600x%d"},
-		"EventsBehind":         {"holdfast_events_backlog_seconds{target=t}": "1000x%d"},
-		"ReplicationFailed":    {"holdfast_replication_failed_total{target=t}": "0+1x%d"},
-		"EventsDropped":        {"holdfast_events_dropped_total{target=t}": "0+1x%d"},
+		"NodeDown":          {"up": "0x%d"},
+		"CriticalProblem":   {"holdfast_problems{code=objects-lost,severity=critical}": "1x%d"},
+		"Problem":           {"holdfast_problems{code=job-failing,severity=warning}": "1x%d"},
+		"RedundancyNotFull": {"holdfast_problems{code=redundancy-reduced,severity=warning}": "1x%d"},
+		"RepairFails":       {"holdfast_full_redundancy": "0x%d", "holdfast_repair_failed_total": "0+1x%d"},
+		"DriveNearlyFull":   {"holdfast_drive_free_bytes{path=/d}": "5x%d"},
+		"DamageFound":       {"holdfast_scrub_damaged_shards_total": "0+100x%d"},
+		"WrongBytes":        {"holdfast_shards_mended_total": "0+1x%d"},
+		"ScrubOverdue":      {"holdfast_last_scrub_timestamp_seconds": "1x%d"},
+		"ServerErrors":      {"holdfast_s3_requests_total{code=500}": "0+6x%d"},
+		"DriveSlow":         {"holdfast_drive_operation_seconds_sum{operation=sync}": "0+400x%d"},
+		"PeerSlow":          {"holdfast_peer_round_trip_seconds_sum{peer=p}": "0+30x%d"},
+		"NodeStarved":       {"holdfast_cpu_wait_seconds_total": "0+100x%d"},
+		"AuditLogShort":     {"holdfast_audit_coverage_seconds": "3600x%d"},
+		"AuditChangesShort": {"holdfast_audit_changes_coverage_seconds": "3600x%d"},
+		"EventsBehind":      {"holdfast_events_backlog_seconds{target=t}": "1000x%d"},
+		"ReplicationFailed": {"holdfast_replication_failed_total{target=t}": "0+1x%d"},
+		"EventsDropped":     {"holdfast_events_dropped_total{target=t}": "0+1x%d"},
 	}
 	text, err := os.ReadFile(rules)
 	if err != nil {

@@ -3,6 +3,32 @@
 groups:
   - name: holdfast
     rules:
+      # The first three rules cover the problems that holdfast admin status lists. The others need a
+      # history, or must work while the nodes cannot report problems.
+      - alert: HoldfastCriticalProblem
+        expr: max by (code) (holdfast_problems{job="holdfast",severity="critical"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "the cluster has the problem {{ $labels.code }}"
+          action: "Run holdfast admin status for the details and the remedy. See {{ $labels.code }} in docs/troubleshooting.md."
+
+      - alert: HoldfastProblem
+        expr: max by (code) (holdfast_problems{job="holdfast",severity="warning",code!="redundancy-reduced"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "the cluster has the problem {{ $labels.code }}"
+          action: "Run holdfast admin status for the details and the remedy. See {{ $labels.code }} in docs/troubleshooting.md."
+
+      - alert: HoldfastRedundancyNotFull
+        expr: max(holdfast_problems{job="holdfast",code="redundancy-reduced"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "some data has had reduced redundancy for an hour"
+          action: "Run holdfast admin repair status to see what is being rebuilt and what is blocking the repair."
+
       - alert: HoldfastNodeDown
         expr: up{job="holdfast"} == 0
         for: 2m
@@ -18,22 +44,6 @@ groups:
         annotations:
           summary: "metadata group {{ $labels.group }} has no leader: its objects cannot be read or written"
           action: "Run holdfast admin status to list the missing nodes and drives, then bring them back online."
-
-      - alert: HoldfastDriveOut
-        expr: holdfast_drive_up{job="holdfast"} == 0
-        for: 1m
-        labels: {severity: warning}
-        annotations:
-          summary: "drive {{ $labels.path }} of {{ $labels.instance }} is offline"
-          action: "Run holdfast admin status to see the cause. Replace the disk, or restart the node to try again."
-
-      - alert: HoldfastRedundancyNotFull
-        expr: min(holdfast_full_redundancy{job="holdfast"}) == 0
-        for: 1h
-        labels: {severity: warning}
-        annotations:
-          summary: "some data has had reduced redundancy for an hour"
-          action: "Run holdfast admin repair status to see what is being rebuilt and what is blocking the repair."
 
       - alert: HoldfastRepairFails
         expr: increase(holdfast_repair_failed_total{job="holdfast"}[30m]) > 0 and on() min(holdfast_full_redundancy{job="holdfast"}) == 0
@@ -51,30 +61,6 @@ groups:
           summary: "drive {{ $labels.path }} of {{ $labels.instance }} has less than 10% free space"
           action: "Add drives or delete objects before the drive starts rejecting writes."
 
-      - alert: HoldfastMetadataDriveFilling
-        expr: holdfast_drive_free_bytes{job="holdfast"} / holdfast_drive_total_bytes{job="holdfast"} < 0.25 and holdfast_drive_metadata{job="holdfast"} == 1
-        for: 30m
-        labels: {severity: warning}
-        annotations:
-          summary: "metadata drive {{ $labels.path }} of {{ $labels.instance }} has less than 25% free space"
-          action: "Add a larger metadata drive and drain this one. Uploads fail when it is full."
-
-      - alert: HoldfastStandbyBehind
-        expr: max(holdfast_group_standby_lag_seconds{job="holdfast"}) > 60
-        for: 30m
-        labels: {severity: warning}
-        annotations:
-          summary: "a copy of the metadata on a data drive is more than a minute behind"
-          action: "Run holdfast admin status, and check for offline, full or overloaded drives."
-
-      - alert: HoldfastDriveFull
-        expr: holdfast_drive_read_only{job="holdfast"} == 1
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: "drive {{ $labels.path }} of {{ $labels.instance }} is full and no longer accepts new data"
-          action: "Add drives, or delete objects."
-
       - alert: HoldfastDamageFound
         expr: increase(holdfast_scrub_damaged_shards_total{job="holdfast"}[1d]) + increase(holdfast_shards_damaged_total{job="holdfast"}[1d]) > 100
         labels: {severity: warning}
@@ -89,34 +75,12 @@ groups:
           summary: "{{ $labels.instance }} found silently corrupted shards; they are rebuilt automatically"
           action: "If the cluster ever ran 0.2.0, run holdfast admin scrub --deep. Otherwise test the nodes' memory; see docs/troubleshooting.md."
 
-      - alert: HoldfastObjectsDamaged
-        expr: holdfast_scrub_undecided_data{job="holdfast"} > 0 or holdfast_scrub_damaged_objects{job="holdfast"} > 0
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} has objects whose shards are inconsistent or do not match the object's checksum"
-          action: "Run holdfast admin scrub --deep to repair objects whose checksum identifies the corrupt shard. The logs list the remaining objects; restore them from a backup."
-
-      - alert: HoldfastObjectsLost
-        expr: holdfast_lost_data{job="holdfast"} > 0
-        for: 5m
-        labels: {severity: critical}
-        annotations:
-          summary: "{{ $labels.instance }} has objects that cannot be read, because too many drives are lost"
-          action: "Run holdfast admin lost to list the objects. Bring the missing drives back if possible; see docs/lost-drives.md."
-
       - alert: HoldfastScrubOverdue
         expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 21 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has not completed a scrub in three weeks"
           action: "Run holdfast admin scrub status. The default scrub interval is one week."
-
-      - alert: HoldfastCertificateExpires
-        expr: holdfast_certificate_expiry_timestamp_seconds{job="holdfast"} - time() < 7 * 86400
-        labels: {severity: critical}
-        annotations:
-          summary: "the certificate of {{ $labels.instance }} expires within a week"
-          action: "Replace the certificate file shown by holdfast admin status. The server reloads it without a restart."
 
       - alert: HoldfastServerErrors
         expr: |

@@ -127,5 +127,8 @@ export async function pollAdmin(session, what, signal) {
  * @property {{copies: number, wanted_copies: number, lag_ms: number}} [metadata]
  * @property {{kind: string, node: string, drive?: string, message: string}[]} [slow]
  * @property {string[]} [placement]
+ * @property {import('./problems.js').Problem[]} [problems]
  * @property {string[]} [trouble]
+ * @property {{name: string, state: string, done: number, total: number, seconds_left?: number, last_success?: string,
+ *   last_error?: string}[]} [jobs]
  */

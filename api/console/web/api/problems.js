@@ -1,48 +1,24 @@
-// Groups the problems in the cluster's status by their cause. The server lists an unreachable node,
-// each of its drives and each consequence separately.
-
-/** @typedef {import('./admin.js').Status} Status */
-/**
- * Either an unreachable node, or a message of the server. drive is set if the message is about an
- * unavailable drive.
- * @typedef {{node: import('./admin.js').Node} | {node?: undefined, text: string, drive?: import('./admin.js').Drive}} Problem
- */
-
-/** Matches the messages that follow from missing drives, and that end when the drives are back. */
-const consequence = new RegExp('^(' + [
-  String.raw`\d+ of \d+ metadata groups have (lost their quorum|fewer than)`, String.raw`metadata group \d+: no leader`,
-  'requests for some objects are blocked', 'too many drives are missing', 'writes fail, because', String.raw`\d+ shards cannot move`,
-].join('|') + ')');
-
-/** Matches the message that only repeats that drives are missing. */
-const repetition = /^\d+ of \d+ metadata groups have replicas on unreachable/;
+// Arranges the problems in the cluster's status for display. Only their codes, subjects and causes
+// matter here, never their messages.
 
 /**
- * Returns one problem per cause, and the consequences of the missing nodes and drives. A message
- * that is not recognized is a separate problem.
- * @param {Status} status
- * @returns {{problems: Problem[], consequences: string[]}}
+ * @typedef {{id?: string, cause?: string, code: string, severity: string, message: string, remedy?: string,
+ *   subject: {node?: string, drive?: string}}} Problem
  */
-export function groupProblems({ nodes, drives, trouble = [] }) {
+
+/** The codes of symptoms that only repeat their cause. */
+const repetitions = ['drive-unreachable', 'redundancy-reduced'];
+
+/**
+ * Returns the problems that need an action, and their consequences for the whole cluster. A node
+ * with release 0.4.0 or earlier reports only texts.
+ * @param {import('./admin.js').Status} status
+ * @returns {{problems: Problem[], consequences: Problem[]}}
+ */
+export function groupProblems({ problems, trouble = [] }) {
   /** @type {Problem[]} */
-  const problems = [];
-  const unreachable = new Set();
-  for (const text of trouble) {
-    const [, id] = text.match(/^drive ([0-9a-f]+) .*is (?:unreachable|offline)/s) ?? [];
-    const drive = id ? drives.find((d) => d.id.startsWith(id)) : undefined;
-    const node = nodes.find((n) => !n.alive && (n.id === drive?.node || text.startsWith(`node ${n.name || n.id.slice(0, 8)} is unreachable:`)));
-    if (!node) {
-      problems.push({ text, drive });
-    } else if (!unreachable.has(node)) {
-      unreachable.add(node);
-      problems.push({ node });
-    }
-  }
-  if (!problems.some((p) => p.node || p.drive)) {
-    return { problems, consequences: [] };
-  }
-  return {
-    problems: problems.filter((p) => p.node || !consequence.test(p.text) && !repetition.test(p.text)),
-    consequences: trouble.filter((text) => consequence.test(text)),
-  };
+  const all = problems ?? trouble.map((message) => ({ code: 'other', severity: 'warning', subject: {}, message }));
+  const shown = all.filter((p) => p.severity !== 'notice' && !(p.cause && repetitions.includes(p.code)));
+  const isConsequence = (/** @type {Problem} */ p) => Boolean(p.cause) && !p.subject.node;
+  return { problems: shown.filter((p) => !isConsequence(p)), consequences: shown.filter(isConsequence) };
 }

@@ -30,10 +30,10 @@ export const nodeTarget = (n) => ({ kind: /** @type {const} */ ('node'), id: n.i
 export function Nodes({ status, ask }) {
   const drives = status.drives.filter((d) => d.alive || d.state !== 'retired' && !d.removed);
   const nodes = status.nodes.filter((n) => n.alive || n.state !== 'gone' || drives.some((d) => d.node === n.id));
-  const { slow = [] } = status;
+  const { slow = [], problems = [] } = status;
   return html`<section class="card flush gap"><table class="tall nodes"><caption>Nodes and drives</caption>
     <thead><tr><th>Name</th><th>State</th><th class="wide">Used</th><th class="number wide">Shards</th><th class="tools"><span class="hidden">Actions</span></th></tr></thead>
-    ${nodes.map((n) => html`<tbody key=${n.id}><${NodeRow} node=${n} alone=${nodes.length === 1} overloaded=${slow.some((s) => s.kind === 'cpu' && s.node === n.name)} ask=${ask} />
+    ${nodes.map((n) => html`<tbody key=${n.id}><${NodeRow} node=${n} alone=${nodes.length === 1} overloaded=${problems.some((p) => p.code === 'node-overloaded' && p.subject.node === n.id)} ask=${ask} />
       ${drives.filter((d) => d.node === n.id).map((d) => html`<${DriveRow} key=${d.id} drive=${d} many=${status.nodes.length > 1} slow=${slow.some((s) => s.drive === d.id)} ask=${ask} />`)}</tbody>`)}</table>
     <p class="foot">To add a node, start a server with <code>--join</code> and the address of an existing node.</p></section>`;
 }

@@ -1,11 +1,11 @@
-// Progress and settings of repair, rebalance and scrub.
+// Progress and settings of the background work.
 
 import { html, t, useState } from '../language.js';
 import { changeAdmin } from '../api/admin.js';
 import { useAdminRoutes } from '../api/permissions.js';
 import { Dialog } from '../ui/dialog.js';
-import { bytes, duration, formatTime, latency, plural } from '../ui/format.js';
-import { Button, Field, Note, Row } from '../ui/components.js';
+import { bytes, count, duration, formatTime, latency, plural } from '../ui/format.js';
+import { Badge, Button, Field, Note, Row } from '../ui/components.js';
 import { toast } from '../ui/toast.js';
 import { rebuildOutlook } from './clustertext.js';
 import { progress } from './progress.js';
@@ -40,7 +40,21 @@ export function Work({ session, status, reload, configure }) {
           <${Button} kind="plain" onClick=${() => run('scrub', t`Scrub started`, { deep: 'true' })}>Start deep scrub</${Button}>`}</${Job}>
       ${metadata && html`<${Row} title="Metadata standbys"><span class="small">${standbyText(metadata)}</span></${Row}>`}
     </div>
-    <${Findings} scrub=${scrub} /></section>`;
+    <${Findings} scrub=${scrub} />
+    ${status.jobs && html`<${JobTable} jobs=${status.jobs} />`}</section>`;
+}
+
+const isTroubled = (/** @type {{state: string}} */ job) => job.state === 'failing' || job.state === 'stalled';
+
+/** @param {{jobs: NonNullable<import('../api/admin.js').Status['jobs']>}} props */
+function JobTable({ jobs }) {
+  /** @type {Record<string, string>} */
+  const states = { idle: t`Idle`, running: t`Running`, paused: t`Paused`, stalled: t`Stalled`, failing: t`Failing` };
+  return html`<div class="below"><table class="jobs"><thead><tr><th>Job</th><th>State</th><th>Progress</th><th class="wide">Last success</th><th class="wide">Last error</th></tr></thead>
+    <tbody>${jobs.map((j) => html`<tr key=${j.name}><td><code>${j.name}</code></td>
+      <td><${Badge} kind=${isTroubled(j) ? 'bad' : ''}>${states[j.state] ?? j.state}</${Badge}></td>
+      <td>${j.total > 0 ? `${count(j.done)} / ${count(j.total)}` : j.done > 0 && count(j.done)}${j.seconds_left && t`, about ${duration(j.seconds_left)} left`}</td>
+      <td class="wide">${formatTime(j.last_success ?? '')}</td><td class="wide name">${j.last_error}</td></tr>`)}</tbody></table></div>`;
 }
 
 /** @param {{title: string, busy: boolean, done: number, text: unknown, children?: unknown}} props */
@@ -73,7 +87,7 @@ function rebalanceText(r, time) {
 }
 
 /** @param {import('../api/admin.js').Status} s */
-function scrubText({ scrub, at }) {
+function scrubText({ scrub, at, jobs = [] }) {
   const wrong = scrub.wrong_shards ? t`; ${plural(scrub.wrong_shards, 'shard')} with silent corruption` : '';
   if (!scrub.running) {
     const last = formatTime(scrub.last_complete ?? '');
@@ -81,7 +95,8 @@ function scrubText({ scrub, at }) {
   }
   const began = Math.min(...(scrub.nodes ?? []).map((n) => Date.parse(n.began ?? '')).filter((t) => t > 0));
   const done = scrub.done_shards / scrub.total_shards;
-  const left = done > 0 && !scrub.paused ? ((Date.parse(at) - began) / 1000) * (1 / done - 1) : Infinity;
+  const advancing = !scrub.paused && !jobs.some((j) => j.name === 'scrub' && isTroubled(j));
+  const left = done > 0 && advancing ? ((Date.parse(at) - began) / 1000) * (1 / done - 1) : Infinity;
   return t`${plural(scrub.done_shards, 'shard')} of ${plural(scrub.total_shards, 'shard')} verified${isFinite(left) && left > 0 ? t`, about ${duration(left)} left` : ''}${scrub.damaged_shards ? t`; ${plural(scrub.damaged_shards, 'corrupt shard')} found` : ''}${wrong}`;
 }
 

@@ -9,6 +9,7 @@ import { rebuildOutlook } from './clustertext.js';
 import { driveTarget, nodeTarget } from './drives.js';
 
 /** @typedef {import('../api/admin.js').Status} Status */
+/** @typedef {import('../api/problems.js').Problem} Problem */
 /**
  * add and configure open the dialogs for a new drive and for the repair settings. run calls an
  * admin route.
@@ -40,24 +41,38 @@ function UnreachableNode({ node, ...remedies }) {
     <${OutageActions} ...${remedies} waiting=${waiting} target=${target} /></li>`;
 }
 
-/** @param {Remedies & {text: string, drive?: import('../api/admin.js').Drive}} props */
-function Message({ text, drive, ...remedies }) {
+/** The admin routes that resume paused work, by problem code. @type {Record<string, string>} */
+const resumeRoutes = { 'rebalance-paused': 'rebalance/resume', 'scrub-paused': 'scrub/resume' };
+const missingDrive = ['drive-offline', 'drive-unreachable'];
+const needsDrives = ['drive-full', 'writes-failing', 'space-low', 'shards-unplaceable'];
+
+const describe = (/** @type {Problem} */ { message, remedy }) => formatServerMessage(remedy ? `${message}. ${remedy}` : message);
+
+/** @param {Remedies & {problem: Problem}} props */
+function Item({ problem, ...remedies }) {
   const { status, run, add } = remedies;
+  const { code, subject } = problem;
   const mayCall = useAdminRoutes();
-  const [, paused] = text.match(/admin (rebalance|scrub) resume/) ?? [];
-  const waiting = status.repair.waiting?.filter((w) => w.drive === drive?.id) ?? [];
-  return html`<li><span>${formatServerMessage(text)}</span>
-    ${drive ? html`<${OutageActions} ...${remedies} waiting=${waiting} target=${driveTarget(drive, status.nodes.length > 1)} />`
-    : paused ? mayCall(`POST ${paused}/resume`) && html`<${Button} onClick=${() => run(paused + '/resume')}>Resume</${Button}>`
-      : /\badd (drives|more|some)\b/i.test(text) && mayCall('POST drives/add') && html`<${Button} onClick=${add}>Add drive</${Button}>`}</li>`;
+  const node = code === 'node-unreachable' && status.nodes.find((n) => n.id === subject.node);
+  if (node) {
+    return html`<${UnreachableNode} ...${remedies} node=${node} />`;
+  }
+  const drive = missingDrive.includes(code) && status.drives.find((d) => d.id === subject.drive);
+  const waiting = status.repair.waiting?.filter((w) => w.drive === subject.drive) ?? [];
+  const resume = resumeRoutes[code];
+  return html`<li><span>${describe(problem)} <code>${code}</code></span>
+    ${drive && html`<${OutageActions} ...${remedies} waiting=${waiting} target=${driveTarget(drive, status.nodes.length > 1)} />`}
+    ${resume && mayCall(`POST ${resume}`) && html`<${Button} onClick=${() => run(resume)}>Resume</${Button}>`}
+    ${needsDrives.includes(code) && mayCall('POST drives/add') && html`<${Button} onClick=${add}>Add drive</${Button}>`}</li>`;
 }
 
 /** @param {Remedies} remedies */
 export function Problems(remedies) {
   const { problems, consequences } = groupProblems(remedies.status);
   const { slow = [] } = remedies.status;
-  return html`${problems.length > 0 && html`<div class="gap"><${Note} kind=${consequences.length ? 'bad' : 'warn'}><b>Problems</b>
-      <ul class="problems">${problems.map((p) => html`<${p.node ? UnreachableNode : Message} key=${p.node ? p.node.id : p.drive?.id ?? p.text} ...${p} ...${remedies} />`)}</ul>
-      ${consequences.length > 0 && html`<p class="below"><b>As a result</b></p><ul>${consequences.map((text) => html`<li>${formatServerMessage(text)}</li>`)}</ul>`}</${Note}></div>`}
+  const critical = [...problems, ...consequences].some((p) => p.severity === 'critical');
+  return html`${problems.length > 0 && html`<div class="gap"><${Note} kind=${critical ? 'bad' : 'warn'}><b>Problems</b>
+      <ul class="problems">${problems.map((p) => html`<${Item} key=${p.code + (p.subject.drive ?? p.subject.node ?? p.message)} problem=${p} ...${remedies} />`)}</ul>
+      ${consequences.length > 0 && html`<p class="below"><b>As a result</b></p><ul>${consequences.map((p) => html`<li>${describe(p)}</li>`)}</ul>`}</${Note}></div>`}
     ${slow.length > 0 && html`<div class="gap"><${Note} kind="warn"><b>Slow in the last 30 seconds</b><ul>${slow.map((s) => html`<li>${formatServerMessage(s.message)}</li>`)}</ul></${Note}></div>`}`;
 }

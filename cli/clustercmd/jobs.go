@@ -1,0 +1,58 @@
+package clustercmd
+
+import (
+	"context"
+	"errors"
+	"io"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/jobs"
+)
+
+func newJobsCmd(cli *session.CLI) *cobra.Command {
+	return &cobra.Command{
+		Use:   "jobs",
+		Short: "Show the state of the background jobs",
+		Long: `Shows the state, the progress and the last error of each background job, combined over all nodes that
+respond. "holdfast admin status" lists a job that is failing or stalled as a problem.`,
+		Example: "  holdfast admin jobs\n  holdfast admin jobs --json | jq '.[] | select(.state == \"failing\")'",
+		Args:    cobra.NoArgs,
+		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			st, err := admin.GetStatus.Call(ctx, s.Client, admin.None{})
+			switch {
+			case err != nil:
+				return err
+			case st.Jobs == nil:
+				return errors.New("the node runs a release before 0.5.0, which does not report its jobs; set --endpoint to an upgraded node")
+			case s.JSON:
+				return s.PrintJSON(st.Jobs)
+			}
+			return printJobs(s.Out, st.Jobs)
+		}),
+	}
+}
+
+func printJobs(w io.Writer, all []jobs.Status) error {
+	t := display.NewTable("JOB", "STATE", "PROGRESS", "LEFT", "LAST SUCCESS", "LAST ERROR")
+	for _, j := range all {
+		progress, left, success := "-", "-", "-"
+		if j.Total > 0 {
+			progress = display.Count(j.Done) + " of " + display.Plural(j.Total, j.Unit)
+		} else if j.Done > 0 {
+			progress = display.Plural(j.Done, j.Unit)
+		}
+		if j.SecondsLeft > 0 {
+			left = display.Duration(time.Duration(j.SecondsLeft) * time.Second)
+		}
+		if !j.LastSuccess.IsZero() {
+			success = display.Timestamp(j.LastSuccess)
+		}
+		t.AddRow(j.Name, string(j.State), progress, left, success, display.OrDash(j.LastError))
+	}
+	return t.Write(w)
+}
