@@ -69,7 +69,7 @@ func (s *server) newConsole() http.Handler {
 // leader of the system group.
 func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore *access.Store, keys kms.KMS) (*importer.Importer, error) {
 	return importer.New(importer.Config{
-		Engine: engine, Metadata: s.core.meta, Groups: s.core.storage.host, S3: api, Users: accessStore, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
+		Engine: engine, Metadata: s.core.meta, S3: api, Users: accessStore, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
 		Root: s.rootCredentials(),
 		CheckMasterKey: func(ctx context.Context, keyID string) error {
 			return kms.CheckKey(ctx, keys, s.cfg.kmsNames(accessStore.FirstAccount().ID), keyID)

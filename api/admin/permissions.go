@@ -36,10 +36,11 @@ func (c *call) authorize() bool {
 	if open {
 		return true
 	}
-	denial := c.gate().DenialMessage(c.request, c.identity, action)
+	denial, requires := c.gate().Denial(c.request, c.identity, action)
 	if denial != "" {
 		auditing.EntryFromContext(c.request.Context()).MissingAction = action
-		writeError(c.writer, http.StatusForbidden, "AccessDenied", denial)
+		auditing.SetError(c.writer, "AccessDenied")
+		writeJSON(c.writer, http.StatusForbidden, map[string]string{"code": "AccessDenied", "message": denial, "requires": requires})
 	}
 	return denial == ""
 }

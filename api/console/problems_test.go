@@ -44,4 +44,11 @@ func TestProblemActionsDependOnlyOnCodes(t *testing.T) {
 	if got != want {
 		t.Errorf("the problems %s have the actions\n%s, want\n%s", codes, got, want)
 	}
+
+	// Likewise, only the reason of an error decides whether an upload is retried.
+	p.Eval(`Promise.all([import('./api/request.js'), import('./api/retry.js')]).then(([{ toError }, { isTransient }]) =>
+		['<Reason>Importing</Reason>', '<Message>This bucket is being imported</Message>'].map((x) => isTransient(toError(503, '<Error>' + x + '</Error>'))).join())`, &got)
+	if got != "false,true" {
+		t.Errorf("isTransient returns %s", got)
+	}
 }

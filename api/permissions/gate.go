@@ -32,22 +32,29 @@ func (g Gate) SignedByRoot(id sigv4.Identity) bool {
 // DenialMessage returns the error message for the client if the caller may not perform an admin
 // action, or "" if the action is allowed. An empty action requires the root credentials.
 func (g Gate) DenialMessage(r *http.Request, id sigv4.Identity, action string) string {
+	message, _ := g.Denial(r, id, action)
+	return message
+}
+
+// Denial is like DenialMessage, but also returns what the caller lacks: "root", the name of a policy,
+// or "" if a policy or a session forbids the action.
+func (g Gate) Denial(r *http.Request, id sigv4.Identity, action string) (message, requires string) {
 	if g.SignedByRoot(id) {
-		return ""
+		return "", ""
 	}
 	needed := policy.AdminPolicyFor(action)
 	if needed == "" {
-		return "This operation requires the server's root credentials."
+		return "This operation requires the server's root credentials.", "root"
 	}
 	caller := access.From(id)
 	d := caller.AuthorizeAdmin(action, g.conditionKeys(r), g.Now())
 	switch {
 	case d.Allowed():
-		return ""
+		return "", ""
 	case d.Effect == policy.ImplicitDeny && d.By == policy.Identity.String():
-		return fmt.Sprintf("This operation requires the server's root credentials or the policy %s (%s).", needed, action)
+		return fmt.Sprintf("This operation requires the server's root credentials or the policy %s (%s).", needed, action), needed
 	}
-	return fmt.Sprintf("User: %s is not authorized to perform: %s %s", caller.CallerARN(), action, d.Reason(action))
+	return fmt.Sprintf("User: %s is not authorized to perform: %s %s", caller.CallerARN(), action, d.Reason(action)), ""
 }
 
 func (g Gate) conditionKeys(r *http.Request) map[string][]string {

@@ -30,7 +30,7 @@ type Status struct {
 	Total int64  `json:"total"`
 	Unit  string `json:"unit"` // a singular noun, such as "object"
 	// SecondsLeft is the estimated time left. It is 0 if unknown, and unless the state is Running.
-	SecondsLeft int64 `json:"seconds_left,omitempty"`
+	SecondsLeft int64 `json:"eta_seconds,omitempty"`
 	// LastSuccess is when the job last finished some work without an error, since the node started.
 	LastSuccess time.Time `json:"last_success,omitzero"`
 	// Since is when a failing job began to fail, or when a stalled job last made progress.

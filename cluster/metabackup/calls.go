@@ -7,12 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
 	"holdfast/cluster"
@@ -43,8 +40,6 @@ const (
 const (
 	// driveTimeout limits an operation on a file.
 	driveTimeout = 30 * time.Second
-	// maxConcurrentNodes is the maximum number of nodes that are queried concurrently.
-	maxConcurrentNodes = 32
 )
 
 // call is a request to a node. Drive, Group and Time identify a file.
@@ -65,9 +60,7 @@ func (s *Service) Attach(j *Job) { s.job.Store(j) }
 
 // Register adds the service to a server.
 func (s *Service) Register(server *rpc.Server) error {
-	methods := []grpc.MethodDesc{rpc.Unary(methodName, (*Service).serve)}
-	desc := &grpc.ServiceDesc{ServiceName: serviceName, HandlerType: (*any)(nil), Methods: methods}
-	return server.Handle(desc, s, map[string]rpc.Roles{methodName: rpc.Members})
+	return server.HandleForMembers(serviceName, s, rpc.Unary(methodName, (*Service).serve))
 }
 
 func (s *Service) serve(ctx context.Context, request *wrapperspb.BytesValue) (*wrapperspb.BytesValue, error) {
@@ -103,9 +96,7 @@ func (j *Job) handle(ctx context.Context, c *call) (*Report, error) {
 	return nil, j.changeFile(ctx, c)
 }
 
-func (j *Job) callNode(ctx context.Context, n *cluster.NodeView, c *call, timeout time.Duration) (report *Report, err error) {
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
+func (j *Job) callNode(ctx context.Context, n *cluster.NodeView, c *call) (report *Report, err error) {
 	if n.Local {
 		return j.handle(ctx, c)
 	}
@@ -123,38 +114,22 @@ func (j *Job) callNode(ctx context.Context, n *cluster.NodeView, c *call, timeou
 
 // broadcast calls all storage nodes. The result has an entry for each node that responded.
 func (j *Job) broadcast(ctx context.Context, view *cluster.View, c *call) map[id.Node]*Report {
+	nodes := slices.DeleteFunc(slices.Clone(view.Nodes), func(n cluster.NodeView) bool { return !n.Storage || !n.Alive })
 	reports := map[id.Node]*Report{}
-	var mu sync.Mutex
-	var calls errgroup.Group
-	calls.SetLimit(maxConcurrentNodes)
-	for i := range view.Nodes {
-		if n := &view.Nodes[i]; n.Storage && n.Alive {
-			calls.Go(func() error {
-				if r, err := j.callNode(ctx, n, c, 2*scanTimeout); err == nil || kind.Is(err, kind.NotImplemented) {
-					mu.Lock()
-					defer mu.Unlock()
-					reports[n.ID] = r
-				}
-				return nil
-			})
+	for _, r := range rpc.CallAll(ctx, nodes, 2*scanTimeout, func(ctx context.Context, n cluster.NodeView) (*Report, error) { return j.callNode(ctx, &n, c) }) {
+		if r.Err == nil || kind.Is(r.Err, kind.NotImplemented) {
+			reports[r.Peer.ID] = r.Value
 		}
 	}
-	_ = calls.Wait()
 	return reports
 }
 
 // callDrives runs a call on each drive concurrently. It returns the drives on which the call
 // failed, and the first error.
 func (j *Job) callDrives(ctx context.Context, view *cluster.View, drives []id.Drive, c call) (failed []id.Drive, err error) {
-	errs := make([]error, len(drives))
-	var calls sync.WaitGroup
-	for i, drive := range drives {
-		calls.Go(func() { errs[i] = j.callDrive(ctx, view, drive, c) })
-	}
-	calls.Wait()
-	for i, drive := range drives {
-		if errs[i] != nil {
-			failed, err = append(failed, drive), cmp.Or(err, errs[i])
+	for _, r := range rpc.CallAll(ctx, drives, driveTimeout, func(ctx context.Context, d id.Drive) (any, error) { return nil, j.callDrive(ctx, view, d, c) }) {
+		if r.Err != nil {
+			failed, err = append(failed, r.Peer), cmp.Or(err, r.Err)
 		}
 	}
 	return failed, err
@@ -166,7 +141,7 @@ func (j *Job) callDrive(ctx context.Context, view *cluster.View, drive id.Drive,
 		return fmt.Errorf("drive %s is not attached to any node", drive)
 	}
 	c.Drive = drive
-	if _, err := j.callNode(ctx, n, &c, driveTimeout); err != nil {
+	if _, err := j.callNode(ctx, n, &c); err != nil {
 		return fmt.Errorf("%s:%s: %w", n.Name, d.Status.Path, err)
 	}
 	return nil

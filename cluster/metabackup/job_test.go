@@ -116,7 +116,7 @@ func (c *testCluster) after(d time.Duration) *Status {
 	time.Sleep(d)
 	c.index++
 	c.stepErr = c.jobs[0].serveGroups(c.Context())
-	s, _, _ := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
+	s, _ := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
 	return s
 }
 
@@ -303,7 +303,7 @@ func TestCorruptCopyIsReplaced(t *testing.T) {
 		time.Sleep(verifyInterval)
 		c.verify()
 		c.verify()
-		s, _, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
+		s, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
 		if s.Copies != maxCopies-1 || len(notes) != 1 || !strings.Contains(notes[0], files[0].Path) {
 			c.Errorf("%d copies, notes %q", s.Copies, notes)
 		}
@@ -329,7 +329,7 @@ func TestBriefOutageOfAllDrivesKeepsCopies(t *testing.T) {
 		c.verify()
 		c.fs.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{} })
 		for range 2 { // before and after the second read
-			s, _, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
+			s, notes := Summarize(&c.view, 1, c.jobs[0].collect(c.Context()).reports, time.Now())
 			if s.Copies != maxCopies || len(notes) > 0 {
 				c.Errorf("%d copies, notes %q", s.Copies, notes)
 			}

@@ -46,10 +46,10 @@ type GroupStatus struct {
 	Failure *Failure `json:"failure,omitempty"`
 }
 
-// Summarize combines the reports of the storage nodes that responded, and lists problems and notes
+// Summarize combines the reports of the storage nodes that responded, and lists notes
 // for the operator. A nil report stands for a node whose release has no backups. groups includes the
 // system group.
-func Summarize(view *cluster.View, groups int, reports map[id.Node]*Report, now time.Time) (s *Status, problems, notes []string) {
+func Summarize(view *cluster.View, groups int, reports map[id.Node]*Report, now time.Time) (s *Status, notes []string) {
 	inv := newInventory(view, reports, now)
 	s = &Status{WantedCopies: min(maxCopies, len(inv.candidates)), Running: len(inv.running) > 0, Disabled: inv.disabledReason()}
 	for group := range uint32(groups) {
@@ -81,10 +81,8 @@ func Summarize(view *cluster.View, groups int, reports map[id.Node]*Report, now 
 	slices.Sort(notes)
 	// A new or newly upgraded cluster needs time for its first backup.
 	first := s.Last.IsZero() && (s.Running || now.Sub(lastStart) < startDelay+retryDelay)
-	if s.Overdue = s.Disabled == "" && len(reports) > 0 && !first && now.Sub(s.Last) > overdueAfter; s.Overdue {
-		problems = append(problems, "the metadata backup is overdue; run `holdfast admin metadata backup` to write it or see why it fails")
-	}
-	return s, problems, append(notes, inv.unmanagedNotes()...)
+	s.Overdue = s.Disabled == "" && len(reports) > 0 && !first && now.Sub(s.Last) > overdueAfter
+	return s, append(notes, inv.unmanagedNotes()...)
 }
 
 // LastObjectBackup returns the time of the last backup of the object group that was backed up least

@@ -18,7 +18,7 @@ func (s *Status) addBackupStatus(l *health.List, view *cluster.View, reports []n
 	}
 	if supported {
 		var notes []string
-		s.Backup, _, notes = metabackup.Summarize(view, len(s.Groups), byNode, s.At)
+		s.Backup, notes = metabackup.Summarize(view, len(s.Groups), byNode, s.At)
 		addTexts(l, health.CleanupNeeded, wholeCluster(), "", notes)
 	}
 }

@@ -41,6 +41,8 @@ var ErrBucketRejected = errors.New("the target rejects events from this bucket")
 
 // ErrDenied means that some events were discarded for lack of permission. The discarded events
 // count as delivered and are not retried. The error is still stored as the target's last error.
+//
+// Its text is part of the stored format: it marks the error of a metapb.TargetState as a denial.
 var ErrDenied = errors.New("permission denied")
 
 // Config configures a Runner.

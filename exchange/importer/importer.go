@@ -26,8 +26,6 @@ type Config struct {
 	Engine Engine
 	// Metadata stores sources and jobs. Required.
 	Metadata documents.Group
-	// Groups is ignored, because the job runner follows the leadership.
-	Groups interface{ IsLeader(group uint32) bool }
 	// S3 is the S3 API handler of this process, and Root holds the root user's credentials. Both
 	// are required.
 	S3   http.Handler

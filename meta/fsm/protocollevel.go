@@ -13,6 +13,8 @@ import (
 
 // ErrUnsupportedLevel indicates that a command has fields that this release does not know. The
 // replica must stop, because its state would diverge if it ignored those fields.
+//
+// Its text is part of the protocol: a replica's status reports the failure only as text.
 var ErrUnsupportedLevel = errors.New("fsm: command is from a newer release")
 
 // checkRequiredLevel returns ErrUnsupportedLevel if cmd requires a protocol level that this release

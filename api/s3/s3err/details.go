@@ -26,6 +26,7 @@ import (
 // errorElements lists the XML elements for each error kind. An entry of the form "name" takes its
 // value from elementValue. An entry of the form "name=value" has a constant value.
 var errorElements = map[kind.Kind][]string{
+	kind.Importing:           {"Reason=Importing"}, // Holdfast's own; tells a client that a retry will not help soon
 	kind.NoSuchBucket:        {"BucketName"},
 	kind.BucketExists:        {"BucketName"},
 	kind.BucketOwnedByYou:    {"BucketName"},

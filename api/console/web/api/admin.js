@@ -129,6 +129,6 @@ export async function pollAdmin(session, what, signal) {
  * @property {string[]} [placement]
  * @property {import('./problems.js').Problem[]} [problems]
  * @property {string[]} [trouble]
- * @property {{name: string, state: string, done: number, total: number, seconds_left?: number, last_success?: string,
+ * @property {{name: string, state: string, done: number, total: number, eta_seconds?: number, last_success?: string,
  *   last_error?: string}[]} [jobs]
  */

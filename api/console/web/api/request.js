@@ -15,11 +15,15 @@ export const idleTimeout = 120_000;
 
 /** An error response from the server. */
 export class ApiError extends Error {
-  /** @param {number} status @param {string} code @param {string} message */
-  constructor(status, code, message) {
+  /**
+   * detail is the Reason element of an S3 error, or the requires field of an admin error.
+   * @param {number} status @param {string} code @param {string} message @param {string} [detail]
+   */
+  constructor(status, code, message, detail = '') {
     super(message);
     this.status = status;
     this.code = code;
+    this.detail = detail;
   }
 
   /** Whether the user lacks a permission. */
@@ -121,8 +125,8 @@ export function toError(status, body) {
 function readError(status, body) {
   try {
     if (body.startsWith('{')) {
-      const { code, message } = JSON.parse(body);
-      return new ApiError(status, code, message);
+      const { code, message, requires } = JSON.parse(body);
+      return new ApiError(status, code, message, requires);
     }
     if (!body.startsWith('<')) { // a HEAD response, or a response from a proxy
       return new ApiError(status, String(status), byStatus[status] ?? t`The server returned status ${status}.`);
@@ -130,7 +134,7 @@ function readError(status, body) {
     const root = parse(body);
     const at = root.localName === 'ErrorResponse' ? 'Error/' : '';
     const code = text(root, at + 'Code');
-    return new ApiError(status, code, byCode[code] ?? text(root, at + 'Message'));
+    return new ApiError(status, code, byCode[code] ?? text(root, at + 'Message'), text(root, at + 'Reason'));
   } catch {
     return new ApiError(status, String(status), t`The server returned status ${status} with an invalid response body.`);
   }

@@ -23,14 +23,12 @@ const backoff = { first: 500, longest: 20_000 };
  */
 const transientCodes = ['RequestTimeout', 'IncompleteBody', 'OperationAborted', ...invalidKeyCodes];
 
-/** A bucket import also returns 503, but is not retried because it can take days. */
-const importing = /^This bucket is being imported/;
-
 /**
- * Reports whether an error is transient, so that the same request may succeed later.
+ * Reports whether an error is transient, so that the same request may succeed later. A bucket
+ * import also returns 503, but is not retried because it can take days.
  * @param {unknown} error
  */
-export const isTransient = (error) => error instanceof ApiError && !importing.test(error.message) && ([0, 429, 500, 502, 503, 504].includes(error.status) || transientCodes.includes(error.code));
+export const isTransient = (error) => error instanceof ApiError && error.detail !== 'Importing' && ([0, 429, 500, 502, 503, 504].includes(error.status) || transientCodes.includes(error.code));
 
 /**
  * Calls attempt until it succeeds, fails with a permanent error or reaches the attempt limit.

@@ -53,7 +53,7 @@ function JobTable({ jobs }) {
   return html`<div class="below"><table class="jobs"><thead><tr><th>Job</th><th>State</th><th>Progress</th><th class="wide">Last success</th><th class="wide">Last error</th></tr></thead>
     <tbody>${jobs.map((j) => html`<tr key=${j.name}><td><code>${j.name}</code></td>
       <td><${Badge} kind=${isTroubled(j) ? 'bad' : ''}>${states[j.state] ?? j.state}</${Badge}></td>
-      <td>${j.total > 0 ? `${count(j.done)} / ${count(j.total)}` : j.done > 0 && count(j.done)}${j.seconds_left && t`, about ${duration(j.seconds_left)} left`}</td>
+      <td>${j.total > 0 ? `${count(j.done)} / ${count(j.total)}` : j.done > 0 && count(j.done)}${j.eta_seconds && t`, about ${duration(j.eta_seconds)} left`}</td>
       <td class="wide">${formatTime(j.last_success ?? '')}</td><td class="wide name">${j.last_error}</td></tr>`)}</tbody></table></div>`;
 }
 

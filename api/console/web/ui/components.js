@@ -51,21 +51,17 @@ export const formatServerMessage = (text) => (text.charAt(0).toUpperCase() + tex
 const signedOut = ['SignatureDoesNotMatch', 'InvalidAccessKeyId', 'InvalidClientTokenId', 'ExpiredToken'];
 
 /**
- * Returns advice for an access denied error, based on the missing permission or required
- * credentials in the server's message.
+ * Returns advice for an access denied error, based on the required credentials, or on the
+ * missing permission in the message, which has the format of AWS.
  * @param {ApiError} error
  */
-function accessDeniedHint({ code, message }) {
+function accessDeniedHint({ code, message, detail }) {
   if (signedOut.includes(code)) {
     return t`Your access key is no longer valid. Sign in again.`;
   }
   const [, right] = message.match(/to perform: ([\w-]+:\w+)/) ?? [];
-  const [, policy] = message.match(/root credentials or the policy (\w+)/) ?? [];
-  if (policy) {
-    return t`This requires the policy ${policy} or the server's root credentials.`;
-  }
-  if (message.includes('root credentials')) {
-    return t`This action requires the server's root credentials.`;
+  if (detail) {
+    return detail === 'root' ? t`This action requires the server's root credentials.` : t`This requires the policy ${detail} or the server's root credentials.`;
   }
   return right ? t`Ask an administrator for the ${right} permission.` : t`Ask an administrator for access.`;
 }
