@@ -9,25 +9,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/internal/quantity"
 )
 
 func newBucketCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "bucket",
-		Short: "List buckets, show their size, set quotas and restore objects",
-		Long: `Lists the buckets of all accounts, shows a bucket's size, sets its quota, and restores its objects
+	return cmdline.Group("bucket", "List buckets, show their size, set quotas and restore objects",
+		`Lists the buckets of all accounts, shows a bucket's size, sets its quota, and restores its objects
 to an earlier point in time. For all other bucket settings, use the S3 API.`,
-		Example: `  holdfast admin bucket list
+		`  holdfast admin bucket list
   holdfast admin bucket usage photos
   holdfast admin bucket quota photos 500GiB
   holdfast admin bucket restore photos --to yesterday --dry-run`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(newBucketListCmd(cli), newBucketUsageCmd(cli), newBucketQuotaCmd(cli), newBucketRestoreCmd(cli))
-	return cmd
+		newBucketListCmd(cli), newBucketUsageCmd(cli), newBucketQuotaCmd(cli), newBucketRestoreCmd(cli))
 }
 
 func newBucketListCmd(cli *session.CLI) *cobra.Command {
@@ -36,7 +32,6 @@ func newBucketListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the buckets of all accounts",
 		Long:    "Lists the buckets of all accounts, sorted by name, with each owner's canonical ID. With --json,\nprints one JSON object per page of results.",
 		Example: "  holdfast admin bucket list\n  holdfast admin bucket list --prefix photo",
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			t := display.NewTable("NAME", "OWNER", "CREATED")
 			for next := (admin.BucketRange{Prefix: prefix}); ; {
@@ -73,7 +68,6 @@ func newBucketUsageCmd(cli *session.CLI) *cobra.Command {
 coding. The numbers are exact and are returned immediately, even for large buckets. Incomplete
 multipart uploads are shown separately.`,
 		Example: "  holdfast admin bucket usage photos\n  holdfast admin bucket usage photos --json | jq .bytes",
-		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.GetBucketUsage, admin.NameRef{Name: args[0]}, formatBucketUsage)
 		}),
@@ -90,7 +84,6 @@ quota.
 
 Use "none" to remove the quota.`,
 		Example: "  holdfast admin bucket quota photos 500GiB\n  holdfast admin bucket quota photos none",
-		Args:    cobra.ExactArgs(2),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			size := int64(0)
 			if !strings.EqualFold(args[1], "none") {

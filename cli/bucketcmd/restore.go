@@ -65,7 +65,6 @@ restored, or if no object matches --prefix.`,
 		Example: `  holdfast admin bucket restore photos --to "2026-12-20 18:00" --dry-run
   holdfast admin bucket restore photos --to "2026-12-20 18:00"
   holdfast admin bucket restore photos --prefix 2026/ --to 2h --keep-new`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return restoreBucket(ctx, s, args[0], q, time.Now())
 		}),

@@ -54,7 +54,6 @@ imported, or stored before version 0.3.0.`,
   holdfast admin usage --by-account
   holdfast admin usage --by-user --prefix backup-
   holdfast admin usage --csv > usage.csv`,
-		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			if asCSV && s.JSON {
 				return errors.New("use --csv or --json, not both")

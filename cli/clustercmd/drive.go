@@ -17,42 +17,32 @@ import (
 )
 
 func newDriveCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "drive",
-		Short: "Add, drain and remove drives",
-		Long: `Adds drives to a node, drains drives (moves their data to other drives), and removes drives from the
+	return cmdline.Group("drive", "Add, drain and remove drives",
+		`Adds drives to a node, drains drives (moves their data to other drives), and removes drives from the
 cluster.
 
 To replace a working drive, add the new drive, drain the old one, and then unplug it. The cluster
 keeps full redundancy throughout.
 
 To replace a failed drive, mount an empty drive at the same path and restart the node.`,
-		Example: `  holdfast admin drive add /mnt/g --node node2
+		`  holdfast admin drive add /mnt/g --node node2
   holdfast admin drive drain node2:/mnt/a --wait
   holdfast admin drive remove 3fa2b1c0 --force      # the drive has failed permanently`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(newDriveAddCmd(cli), newDrainCmd(cli, "drive", admin.DrainDrive), newUndrainCmd(cli, "drive", admin.UndrainDrive),
+		newDriveAddCmd(cli), newDrainCmd(cli, "drive", admin.DrainDrive), newUndrainCmd(cli, "drive", admin.UndrainDrive),
 		newRemoveCmd(cli, "drive", admin.RemoveDrive, admin.LoseDrive),
 		newStatusListCmd(cli, "drive", driveTable, func(s *operations.Status) any { return s.Drives }))
-	return cmd
 }
 
 func newNodeCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "node",
-		Short: "Drain and remove nodes",
-		Long: `Drains all drives of a node (moves their data to other nodes), and removes nodes from the cluster.
+	return cmdline.Group("node", "Drain and remove nodes",
+		`Drains all drives of a node (moves their data to other nodes), and removes nodes from the cluster.
 To add a node, start it with --join.`,
-		Example: `  holdfast admin node drain node4 --wait
+		`  holdfast admin node drain node4 --wait
   holdfast admin node remove node4
   holdfast admin node remove node4 --force      # the node has failed permanently`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(newDrainCmd(cli, "node", admin.DrainNode), newUndrainCmd(cli, "node", admin.UndrainNode),
+		newDrainCmd(cli, "node", admin.DrainNode), newUndrainCmd(cli, "node", admin.UndrainNode),
 		newRemoveCmd(cli, "node", admin.RemoveNode, admin.LoseNode),
 		newStatusListCmd(cli, "node", nodeTable, func(s *operations.Status) any { return s.Nodes }))
-	return cmd
 }
 
 // newStatusListCmd returns a "list" command that prints only the node table or the drive table of
@@ -64,7 +54,6 @@ func newStatusListCmd(cli *session.CLI, kind string, buildTable func(*operations
 		Short: "List the " + kind + "s, as in \"holdfast admin status\"",
 		Example: "  holdfast admin " + kind + " list\n" +
 			"  holdfast admin " + kind + " list --json | jq -r '.[].id'",
-		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return s.PollStatus(ctx, false, func(st *operations.Status) (bool, error) {
 				if s.JSON {
@@ -94,7 +83,6 @@ minute.
 Also add the directory to the node's --data setting, so that the node finds it after a restart.`,
 		Example: `  holdfast admin drive add /mnt/g                   # on the node at --endpoint
   holdfast admin drive add /mnt/g --node node2`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			// There is no default node when several endpoints are configured, because any of them
 			// might handle the request.
@@ -129,7 +117,6 @@ If you interrupt the command, the drain continues; run the command again to foll
 		Example: "  holdfast admin " + kind + " drain " + argExample(kind) + " --wait\n" +
 			"  holdfast admin " + kind + " drain " + argExample(kind) + "\n" +
 			"  holdfast admin " + kind + " undrain " + argExample(kind) + "          # cancel the drain",
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			c, err := drain.Call(ctx, s.Client, R(admin.DriveRef{Name: args[0]}))
 			if err == nil {
@@ -151,7 +138,6 @@ func newUndrainCmd[R admin.DriveRef | admin.NodeRef](cli *session.CLI, kind stri
 		Short:   "Cancel the drain of a " + kind,
 		Long:    "Cancels a drain. The cluster uses the " + kind + " again and moves data back to it.",
 		Example: "  holdfast admin " + kind + " undrain " + argExample(kind),
-		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, undrain, R(admin.DriveRef{Name: args[0]}), formatChange)
 		}),
@@ -178,7 +164,6 @@ Drives that the cluster has already marked as lost are not checked. Keep them un
 is restored.`,
 		Example: "  holdfast admin " + kind + " remove " + argExample(kind) + "\n" +
 			"  holdfast admin " + kind + " remove " + argExample(kind) + " --force",
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if cluster != "" {
 				return session.Report(ctx, s, lose, L(admin.DriveLoss{Name: args[0], Cluster: cluster}), formatChange)

@@ -16,25 +16,18 @@ import (
 )
 
 func newRebalanceCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "rebalance",
-		Short: "Monitor, pause and throttle data movement between drives",
-		Long: `The cluster moves data when drives are added or drained. It moves as little as possible, and you can
+	return cmdline.Group("rebalance", "Monitor, pause and throttle data movement between drives",
+		`The cluster moves data when drives are added or drained. It moves as little as possible, and you can
 limit the rate. The limit also applies to re-encoding after a scheme change, but not to repairs.`,
-		Example: `  holdfast admin rebalance status --watch
+		`  holdfast admin rebalance status --watch
   holdfast admin rebalance rate 200MiB
   holdfast admin rebalance pause`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(
 		newTaskStatusCmd(cli, "rebalance", "Show the progress of data movement", printRebalance),
 		newSettingCmd(cli, "pause", "Pause data movement", "rebalance pause", admin.PauseRebalance, formatSettings,
 			"Pauses the movement of shards and metadata replicas on all nodes until you run\n\"holdfast admin rebalance resume\". Drains and re-encoding are also paused.\nRepairs continue."),
 		newSettingCmd(cli, "resume", "Resume data movement", "rebalance resume", admin.ResumeRebalance, formatSettings,
 			"Resumes data movement from where it was paused."),
-		newRebalanceRateCmd(cli),
-	)
-	return cmd
+		newRebalanceRateCmd(cli))
 }
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
@@ -46,7 +39,6 @@ func newTaskStatusCmd(cli *session.CLI, task, short string, printFn func(io.Writ
 		Short:   short,
 		Long:    short + ".\nShows totals for all nodes that respond. With --json, prints the full cluster status.",
 		Example: "  holdfast admin " + task + " status\n  holdfast admin " + task + " status --watch\n  holdfast admin " + task + " status --json | jq ." + task,
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return showStatus(ctx, s, watch, printFn)
 		}),
@@ -61,7 +53,7 @@ type settingsFormat func(operations.Settings) string
 // newSettingCmd returns a command that takes no arguments and changes a cluster setting.
 func newSettingCmd(cli *session.CLI, use, short, example string, e admin.Endpoint[admin.None, operations.Settings], format settingsFormat, long string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.NoArgs,
+		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return session.Report(ctx, s, e, admin.None{}, format)
 		}),
@@ -77,7 +69,6 @@ func newRebalanceRateCmd(cli *session.CLI) *cobra.Command {
 clients.`,
 		Example: `  holdfast admin rebalance rate 200MiB
   holdfast admin rebalance rate default`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(rateSetter(admin.SetRebalanceRate, formatSettings)),
 	}
 }

@@ -25,7 +25,6 @@ func newMetadataCmd(cli *session.CLI) *cobra.Command {
 		Short:   "Back up the metadata",
 		Long:    `The metadata holds the names of all objects, their sealed keys, and the contents of small objects.`,
 		Example: "  holdfast admin metadata backup",
-		Args:    cobra.NoArgs,
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "backup",
@@ -36,7 +35,6 @@ admin revive" use them if the metadata is lost. If you interrupt the command, th
 
 Exit status: 0 if every group was backed up with all its copies; 1 otherwise.`,
 		Example: "  holdfast admin metadata backup",
-		Args:    cobra.NoArgs,
 		RunE:    cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error { return backUpMetadata(ctx, s) }),
 	})
 	return cmd

@@ -26,7 +26,6 @@ and rebuilds its data on other drives.`,
 		Example: `  holdfast admin repair status --watch
   holdfast admin repair rate 50MiB
   holdfast admin repair after 30m`,
-		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(newTaskStatusCmd(cli, "repair", "Show repair progress and unreachable drives", printRepair), newRepairRateCmd(cli), &cobra.Command{
 		Use:   "after DURATION",
@@ -36,7 +35,6 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 --repair-after setting. Increase the delay before planned maintenance.`,
 		Example: `  holdfast admin repair after 2h
   holdfast admin repair after default`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			var d time.Duration
 			if !strings.EqualFold(args[0], "default") {
@@ -63,7 +61,6 @@ byte, the node reads one byte from every surviving shard. Use "default" to remov
 effect immediately. A lower rate extends the time during which redundancy is reduced.`,
 		Example: `  holdfast admin repair rate 50MiB
   holdfast admin repair rate default`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(rateSetter(admin.SetRepairRate, formatSettings)),
 	}
 }

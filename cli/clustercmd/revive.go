@@ -52,7 +52,6 @@ and whether later changes will be lost.
 Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
-		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			var l *revive.LossReport
 			var err error

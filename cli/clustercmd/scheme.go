@@ -27,7 +27,6 @@ the cluster serves requests. "holdfast admin rebalance" pauses and throttles the
 		Example: `  holdfast admin scheme set 8+4 --dry-run
   holdfast admin scheme set 8+4 --wait
   holdfast admin scheme status --watch`,
-		Args: cobra.NoArgs,
 	}
 	status := newTaskStatusCmd(cli, "scheme", "Show how much data has each scheme, and the progress of re-encoding", printSchemes)
 	status.Example += "s" // the JSON field is .schemes
@@ -72,7 +71,6 @@ fewer disk operations, and takes more space. It has as many parity shards as any
 
 With full, all objects use the whole scheme, and the existing small objects are re-encoded.`,
 		Example: "  holdfast admin scheme width full\n  holdfast admin scheme width by-size",
-		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.SetSchemeWidth, admin.SchemeWidth{Width: strings.ToLower(args[0])}, func(settings operations.Settings) string {
 				return "Width  " + formatSchemeWidth(settings.FullWidth)

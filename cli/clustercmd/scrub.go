@@ -38,7 +38,6 @@ shards are still inconsistent; 0 otherwise.`,
   holdfast admin scrub --deep
   holdfast admin scrub status
   holdfast admin scrub rate 100MiB`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if !deep && !wait {
 				return cmd.Help()
@@ -59,7 +58,6 @@ shards is inconclusive. For SSE-C objects, this happens when a client reads them
 Exit status with --wait: 1 if some data could not be read, objects are corrupt or beyond repair, or
 shards are still inconsistent; 0 otherwise.`,
 		Example: "  holdfast admin scrub start\n  holdfast admin scrub start --deep --wait",
-		Args:    cobra.NoArgs,
 		RunE:    run,
 	}
 	flags(start)
@@ -79,7 +77,6 @@ func newScrubRateCmd(cli *session.CLI) *cobra.Command {
 Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if that is needed to
 read the fullest drive in half of --scrub-interval.`,
 		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
-		Args:    cobra.ExactArgs(1),
 		RunE:    cli.WithSession(rateSetter(admin.SetScrubRate, formatScrubSettings)),
 	}
 }

@@ -25,10 +25,8 @@ const (
 )
 
 func newSecretCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "secret",
-		Short: "Rotate the cluster secret",
-		Long: `Rotates the secret that all nodes share, without downtime:
+	return cmdline.Group("secret", "Rotate the cluster secret",
+		`Rotates the secret that all nodes share, without downtime:
 
   1. Run "holdfast admin secret rotate new.secret". The cluster now accepts both secrets.
   2. Restart the nodes one at a time with the new secret.
@@ -37,14 +35,11 @@ func newSecretCmd(cli *session.CLI) *cobra.Command {
 
 Until step 4, anyone with the old secret can still join the cluster. Stored data is not
 re-encrypted.`,
-		Example: `  holdfast admin secret rotate new.secret
+		`  holdfast admin secret rotate new.secret
   holdfast admin secret status
   holdfast admin secret finish`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(newSecretStatusCmd(cli), newSecretRotateCmd(cli),
+		newSecretStatusCmd(cli), newSecretRotateCmd(cli),
 		newSecretFinishCmd(cli), newSecretCancelCmd(cli))
-	return cmd
 }
 
 func newSecretStatusCmd(cli *session.CLI) *cobra.Command {
@@ -58,7 +53,6 @@ Exit status:
   2  All nodes have the new secret. Run "holdfast admin secret finish".
   3  Some nodes still need to be restarted with the new secret.`,
 		Example: "  holdfast admin secret status\n  holdfast admin secret status --json | jq -r '.nodes[] | select(.secret != \"new\") | .name'",
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			st, err := admin.GetSecretStatus.Call(ctx, s.Client, admin.None{})
 			if err != nil {
@@ -86,7 +80,6 @@ func newSecretRotateCmd(cli *session.CLI) *cobra.Command {
 
 If restarting all nodes takes longer than a week, run the command again. It is safe to repeat.`,
 		Example: "  holdfast admin secret rotate new.secret",
-		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			next, created, err := secret.LoadOrCreate(args[0], rand.Reader)
 			if err != nil {
@@ -110,7 +103,7 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 func newSecretFinishCmd(cli *session.CLI) *cobra.Command {
 	var finish admin.RotationFinish
 	cmd := &cobra.Command{
-		Use: "finish", Short: "Finish the rotation and reject the old secret", Example: "  holdfast admin secret finish", Args: cobra.NoArgs,
+		Use: "finish", Short: "Finish the rotation and reject the old secret", Example: "  holdfast admin secret finish",
 		Long: `Finishes the rotation. The cluster then rejects nodes that still have the old secret, and their logs
 explain what to do. Fails if any node is unreachable or is still configured with the old secret.
 
@@ -129,7 +122,7 @@ credentials.`,
 func newSecretCancelCmd(cli *session.CLI) *cobra.Command {
 	var cancel admin.RotationCancel
 	cmd := &cobra.Command{
-		Use: "cancel", Short: "Cancel the rotation and keep the old secret", Example: "  holdfast admin secret cancel", Args: cobra.NoArgs,
+		Use: "cancel", Short: "Cancel the rotation and keep the old secret", Example: "  holdfast admin secret cancel",
 		Long: `Cancels an unfinished rotation. The cluster keeps the old secret and rejects the new one. Fails if
 any node is unreachable or is already configured with the new secret.`,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {

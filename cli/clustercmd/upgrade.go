@@ -35,7 +35,6 @@ Until then, you can roll back any node to the old version. To finish the upgrade
 was upgraded.`,
 		Example: `  until holdfast admin upgrade status; do sleep 5; done
   holdfast admin upgrade finish`,
-		Args: cobra.NoArgs,
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use:   "status",
@@ -46,7 +45,6 @@ stop a node now.
 Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node responds.`,
 		Example: `  holdfast admin upgrade status
   holdfast admin upgrade status --json | jq -r .step`,
-		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
 			if err != nil {
@@ -70,7 +68,6 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 		Long: `Raises the cluster's protocol level to the highest level that all nodes support. From then on, nodes
 with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
 		Example: "  holdfast admin upgrade finish",
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			done, err := admin.FinishUpgrade.Call(ctx, s.Client, admin.None{})
 			if err != nil {

@@ -85,17 +85,21 @@ type argumentError struct{ problem, usage string }
 // Error implements error.
 func (e *argumentError) Error() string { return e.problem + "; usage: " + e.usage }
 
-// ImproveArgumentErrors changes cmd and its subcommands so that their errors name the missing or
-// unexpected arguments. Cobra's own errors report only the argument count.
-func ImproveArgumentErrors(cmd *cobra.Command) {
+// CheckArguments makes cmd and its subcommands check their positional arguments against their usage
+// line, so a command needs Args only for another rule. The errors name the missing or unexpected
+// arguments, while cobra's own errors report only the argument count.
+func CheckArguments(cmd *cobra.Command) {
 	for _, sub := range cmd.Commands() {
-		ImproveArgumentErrors(sub)
+		CheckArguments(sub)
 	}
-	check := cmd.Args
-	if check == nil {
+	if !cmd.HasParent() { // see CheckSubcommand
 		return
 	}
+	check := cmd.Args
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if check == nil {
+			return CheckArgumentCount(cmd, cmd.Use, args)
+		}
 		err := check(cmd, args)
 		if err == nil || errors.As(err, new(ExitStatus)) || errors.As(err, new(*argumentError)) {
 			return err
@@ -148,7 +152,7 @@ func (e ExitStatus) Error() string { return "exit status " + strconv.Itoa(int(e)
 
 // Group returns a command that only groups subcommands.
 func Group(use, short, long, example string, subcommands ...*cobra.Command) *cobra.Command {
-	cmd := &cobra.Command{Use: use, Short: short, Long: long, Example: example, Args: cobra.NoArgs}
+	cmd := &cobra.Command{Use: use, Short: short, Long: long, Example: example}
 	cmd.AddCommand(subcommands...)
 	return cmd
 }

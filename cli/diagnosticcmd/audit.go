@@ -23,9 +23,7 @@ import (
 )
 
 func newAuditCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{Use: "audit", Short: "Search the audit logs", Example: "  holdfast admin audit search --bucket photos --changes", Args: cobra.NoArgs}
-	cmd.AddCommand(newAuditSearchCmd(cli))
-	return cmd
+	return cmdline.Group("audit", "Search the audit logs", "", "  holdfast admin audit search --bucket photos --changes", newAuditSearchCmd(cli))
 }
 
 // auditQuery holds the filters of "audit search".
@@ -50,7 +48,6 @@ full entries. Fails if no node has an audit log.
   holdfast admin audit search --user backup --since 7d
   holdfast admin audit search --status 403 --since 1h
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
-		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			found, err := searchAudit(ctx, s, &q, time.Now())
 			if err != nil {

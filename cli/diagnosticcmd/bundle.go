@@ -58,7 +58,6 @@ The file contains no secrets, heap dumps or object data. It does contain address
 and the names of hosts, buckets, objects and users. Only you can read the file, and an existing file
 is never overwritten.`,
 		Example: "  holdfast admin bundle\n  holdfast admin bundle --file slow-uploads.zip --cpu-profile 20s",
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			if profileTime < 0 || profileTime > diagnostics.MaxProfileTime {
 				return fmt.Errorf("--cpu-profile must be between 0s and %s, got %s", diagnostics.MaxProfileTime, profileTime)

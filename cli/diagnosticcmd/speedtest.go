@@ -35,7 +35,6 @@ Drives that are nearly full are skipped.
 
 PUT and GET run inside the nodes, so they do not include HTTP or the network to your clients.`,
 		Example: "  holdfast admin speedtest\n  holdfast admin speedtest --size 64KiB --concurrency 32",
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) (err error) {
 			if options.ObjectSize, err = quantity.ParseBytes(size); err != nil {
 				return fmt.Errorf("--size: %w", err)

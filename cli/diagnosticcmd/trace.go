@@ -52,7 +52,6 @@ With --since, the command instead shows a sample of the slow and failed requests
   holdfast admin trace --slower-than 200ms --for 10s
   holdfast admin trace --since 15m --bucket photos
   holdfast admin trace --user ann --json | jq 'select(.type == "request")'`,
-		Args: cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			o.Bucket = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(o.Bucket), "s3://"), "/")
 			o.User = strings.TrimSpace(o.User)

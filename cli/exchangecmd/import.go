@@ -63,7 +63,6 @@ bucket you want to import. For a Holdfast source, use its root credentials.
 In this command, --credentials-file, --ca and --region apply to the source. To set them for this
 cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
 		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
-		Args:    cobra.ExactArgs(1),
 	}
 	send := cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 		if strings.ContainsAny(address, "@?") { // the address is sent in the query, which proxies log
@@ -110,7 +109,7 @@ func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err 
 
 func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list", Args: cobra.NoArgs,
+		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w io.Writer, all []importer.Source) error {
 				t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
@@ -127,7 +126,7 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
 		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users and policies.\nMakes no changes.",
-		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups", Args: cobra.MinimumNArgs(1),
+		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if !s.JSON {
 				fmt.Fprintln(s.Out, "Scanning the source. This takes up to 40 seconds.")
@@ -191,7 +190,7 @@ change the limits, or resume a paused import.
 The import runs in the cluster and makes repeated passes until the switch. Each pass copies what has
 changed at the source. Until the switch, clients can read the imported buckets but cannot write to
 them.`,
-		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB", Args: cobra.MinimumNArgs(1),
+		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			options := admin.ImportOptions{SourceBuckets: importBuckets(args), Parallel: int64(parallel)}
 			if rate != "" && rate != "0" {
@@ -213,7 +212,7 @@ them.`,
 
 func newImportStopCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "stop SOURCE", Short: "Pause an import", Example: "  holdfast admin import stop old", Args: cobra.ExactArgs(1),
+		Use: "stop SOURCE", Short: "Pause an import", Example: "  holdfast admin import stop old",
 		Long: "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\".",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.StopImport, admin.SourceRef{Source: args[0]}, func(j *importer.Job) string {
@@ -229,7 +228,7 @@ func newImportSkipCmd(cli *session.CLI) *cobra.Command {
 		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
 this cluster. Objects that have already been copied are kept, and the buckets become writable. To
 include them again, pass them to "holdfast admin import start".`,
-		Example: "  holdfast admin import skip old photos", Args: cobra.MinimumNArgs(2),
+		Example: "  holdfast admin import skip old photos",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.SkipImport, importBuckets(args), func(j *importer.Job) string {
 				return fmt.Sprintf("%s left in the import from %s.", display.Plural(len(j.Buckets), "bucket"), j.Source)
@@ -264,7 +263,7 @@ differences, and --force overrides the check.
 
 If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
 --force to switch without them.`,
-		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if _, err := admin.SwitchImport.Call(ctx, s.Client, admin.ImportSwitch{Source: args[0], Force: force, Compare: compare}); err != nil {
 				return err
@@ -285,7 +284,7 @@ func newImportFinishCmd(cli *session.CLI) *cobra.Command {
 kept.
 
 Fails if the data of any imported object still exists only in the old store.`,
-		Example: "  holdfast admin import finish old", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin import finish old",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.FinishImport, admin.ImportEnd{Source: args[0], Abandon: abandon}, func(map[string]bool) string {
 				return "Removed source " + args[0] + " and its import."

@@ -30,7 +30,7 @@ read them, because the data is fetched from the source.
 SSE-C is the number of versions at the source that are encrypted with a customer-provided key. Only
 the client has that key, so each version is copied when a client reads it. If the source is a
 Holdfast cluster and was added with root credentials, these versions are copied without their keys.`,
-		Example: "  holdfast admin import status\n  holdfast admin import status old --watch", Args: cobra.MaximumNArgs(1),
+		Example: "  holdfast admin import status\n  holdfast admin import status old --watch",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			source := strings.Join(args, "")
 			if watch {

@@ -42,7 +42,7 @@ this source, and keeps the users, keys and policies that were created in this cl
 The source's root user is not copied. To copy its additional access keys or service accounts, pass
 its name to --root. They become keys of a user with that name, who can access all buckets but has no
 administrative permissions.`,
-		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			endpoint := admin.ImportUsers
 			if dryRun {

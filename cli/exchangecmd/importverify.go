@@ -27,7 +27,7 @@ makes no changes, because clients may have modified or deleted objects in the me
 
 The command also lists source buckets that are not being imported, for example because they were
 created after the import started.`,
-		Example: "  holdfast admin import verify old", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin import verify old",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			j, err := admin.VerifyImport.Call(ctx, s.Client, admin.SourceRef{Source: args[0]})
 			if err != nil {

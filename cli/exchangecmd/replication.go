@@ -51,7 +51,7 @@ s3:ListBucket, s3:PutObject, s3:PutObjectTagging and s3:DeleteObject.
 With --replicate-sse-c, a Holdfast target also receives SSE-C objects and their key rotations,
 including those that were skipped earlier. Neither cluster needs the keys. Repeat the flag whenever
 you replace the target.`,
-		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
 				return fmt.Sprintf("Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s",

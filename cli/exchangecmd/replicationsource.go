@@ -41,7 +41,7 @@ By default, replication never weakens an object lock. If two clusters replicate 
 retention is then replicated too. Compliance retention is never shortened. The flag also lets the
 source rotate the SSE-C keys of versions that were written in this cluster.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
-  holdfast admin replication source add home --buckets music`, Args: cobra.ExactArgs(1),
+  holdfast admin replication source add home --buckets music`,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			added, err := admin.AddSource.Call(ctx, s.Client, admin.SourceGrant{Source: args[0], Buckets: buckets, LiftLocks: lift})
 			if err != nil {
@@ -66,7 +66,7 @@ source rotate the SSE-C keys of versions that were written in this cluster.`,
 func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
-		Example: "  holdfast admin replication source list", Args: cobra.NoArgs,
+		Example: "  holdfast admin replication source list",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w io.Writer, all admin.SourceList) error {
 				t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
@@ -86,7 +86,7 @@ func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
 func newReplicationSourceRemoveCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
-		Example: "  holdfast admin replication source remove home", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin replication source remove home",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.RemoveSource, admin.SourceRef{Source: args[0]}, func(map[string]string) string {
 				return "Removed source " + args[0] + "."

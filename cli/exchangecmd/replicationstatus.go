@@ -34,7 +34,7 @@ With --count, the command also scans the metadata of every version in buckets wi
 rules. It counts the versions that have been replicated and those that will not be: failed versions
 (with the reason) and versions that match no rule. SSE-C is the number of versions with a
 customer-provided key, whatever their status. They fail unless the target has --replicate-sse-c.`,
-		Example: "  holdfast admin replication status\n  holdfast admin replication status --count", Args: cobra.NoArgs,
+		Example: "  holdfast admin replication status\n  holdfast admin replication status --count",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			out := replicationStatus{Targets: []targets.Status{}}
 			all, err := fetchTargets(ctx, s, "")

@@ -63,7 +63,6 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 		Example: `  holdfast admin target add orders --kind webhook --url https://orders.example.com/s3 --target-credentials orders.env
   holdfast admin target add log --kind kafka --url kafka://kafka1:9092,kafka2:9092 --topic s3-events
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			t.Batch = int64(batch)
 			return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
@@ -164,7 +163,7 @@ func fetchTargets(ctx context.Context, s *session.Session, name string) ([]targe
 func newTargetListCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
-		Example: "  holdfast admin target list", Args: cobra.NoArgs,
+		Example: "  holdfast admin target list",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return session.Show(ctx, s, admin.ListTargets, admin.None{}, func(w io.Writer, all []targets.Status) error {
 				if len(all) == 0 {
@@ -199,7 +198,7 @@ func newTargetStatusCmd(cli *session.CLI) *cobra.Command {
 the oldest one, the number of dropped events, and the last error.
 
 Events are dropped if a target does not accept them for so long that a bucket's backlog fills up.`,
-		Example: "  holdfast admin target status\n  holdfast admin target status orders", Args: cobra.MaximumNArgs(1),
+		Example: "  holdfast admin target status\n  holdfast admin target status orders",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			name := strings.Join(args, "")
 			all, err := fetchTargets(ctx, s, name)
@@ -237,7 +236,7 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 func newTargetTestCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
-		Example: "  holdfast admin target test orders", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin target test orders",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.TestTarget, admin.TargetRef{Target: args[0]}, func(map[string]string) string {
 				return "Target " + args[0] + " accepted the test event."
@@ -254,7 +253,7 @@ Deliveries use the target's credentials.
 
 If you specify buckets, the account can replicate only to those buckets in the destination store,
 plus any that you allowed earlier.`,
-		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies", Args: cobra.MinimumNArgs(2),
+		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			grant := admin.TargetGrant{TargetAccount: admin.TargetAccount{Target: args[0], Account: args[1]}, Buckets: args[2:]}
 			return session.Report(ctx, s, admin.AllowTarget, grant, formatTargetUsers)
@@ -266,7 +265,7 @@ func newTargetDenyCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "deny NAME ACCOUNT", Short: "Revoke an account's access to a target",
 		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
-		Example: "  holdfast admin target deny orders research", Args: cobra.ExactArgs(2),
+		Example: "  holdfast admin target deny orders research",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.DenyTarget, admin.TargetAccount{Target: args[0], Account: args[1]}, formatTargetUsers)
 		}),
@@ -299,7 +298,7 @@ func newTargetRemoveCmd(cli *session.CLI) *cobra.Command {
 		Use: "remove NAME", Short: "Remove a target",
 		Long: `Deletes a target and its credentials. From then on, events are discarded for buckets whose
 notification configuration still refers to the target.`,
-		Example: "  holdfast admin target remove orders", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin target remove orders",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.RemoveTarget, admin.TargetRemoval{Target: args[0], Force: force}, func(map[string]string) string {
 				return "Removed target " + args[0] + "."

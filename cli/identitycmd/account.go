@@ -9,35 +9,30 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 )
 
 func newAccountCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "account",
-		Short: "Manage accounts, which isolate buckets, users and policies",
-		Long: `An account owns buckets and has its own users, groups, roles and policies. Accounts are isolated
+	return cmdline.Group("account", "Manage accounts, which isolate buckets, users and policies",
+		`An account owns buckets and has its own users, groups, roles and policies. Accounts are isolated
 from each other.
 
 The server's root credentials belong to the first account, and these commands require them. Every
 other account has its own root user, who has full access within that account and none outside it.`,
-		Example: `  holdfast admin account create research --email research@example.com
+		`  holdfast admin account create research --email research@example.com
   holdfast admin account list
   holdfast admin account disable research`,
-		Args: cobra.NoArgs,
-	}
-	cmd.AddCommand(newAccountListCmd(cli), newAccountCreateCmd(cli), newAccountNewKeyCmd(cli), newAccountEmailCmd(cli),
+		newAccountListCmd(cli), newAccountCreateCmd(cli), newAccountNewKeyCmd(cli), newAccountEmailCmd(cli),
 		newAccountToggleCmd(cli, "disable", "Disable an account: reject all requests with its keys and sessions", true),
 		newAccountToggleCmd(cli, "enable", "Enable a disabled account", false), newAccountDeleteCmd(cli))
-	return cmd
 }
 
 func newAccountListCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
-		Args:    cobra.NoArgs,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			return session.Show(ctx, s, admin.ListAccounts, admin.None{}, func(w io.Writer, all admin.AccountList) error {
 				t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
@@ -64,7 +59,6 @@ lose it, create a new key with "holdfast admin account new-key".`,
 		Example: `  holdfast admin account create research
   holdfast admin account create research --email research@example.com
   holdfast admin account create moved --id 123456789012`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.CreateAccount, admin.AccountSpec{Name: args[0], Email: email, ID: id}, formatRootKey)
 		}),
@@ -79,7 +73,6 @@ func newAccountNewKeyCmd(cli *session.CLI) *cobra.Command {
 		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
 		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
 		Example: "  holdfast admin account new-key research",
-		Args:    cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.CreateRootKey, admin.NameRef{Name: args[0]}, formatRootKey)
 		}),
@@ -93,7 +86,7 @@ func formatRootKey(a admin.NewAccount) string {
 
 func newAccountEmailCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address", Args: cobra.ExactArgs(2),
+		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address",
 		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
 		Example: "  holdfast admin account email research research@example.com",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
@@ -105,7 +98,7 @@ func newAccountEmailCmd(cli *session.CLI) *cobra.Command {
 func newAccountToggleCmd(cli *session.CLI, use, short string, disabled bool) *cobra.Command {
 	return &cobra.Command{
 		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
-		Example: "  holdfast admin account " + use + " research", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin account " + use + " research",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Disabled: &disabled}, formatAccount)
 		}),
@@ -125,7 +118,7 @@ func formatAccountState(a admin.Account) string {
 
 func newAccountDeleteCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "delete ACCOUNT", Short: "Delete an empty account", Args: cobra.ExactArgs(1),
+		Use: "delete ACCOUNT", Short: "Delete an empty account",
 		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
 		Example: "  holdfast admin account delete research",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {

@@ -50,7 +50,6 @@ Exit status:
   1  The token is invalid, or cannot assume any role.`,
 		Example: `  holdfast admin oidc test token.jwt
   kubectl create token backup --namespace apps --audience holdfast | holdfast admin oidc test -`,
-		Args: cobra.ExactArgs(1),
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			token, err := readToken(args[0], s.Prompt.In)
 			if err != nil {

@@ -33,7 +33,7 @@ func newAccessKeyCmd(cli *session.CLI) *cobra.Command {
 func newKeyDeleteCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "delete USER KEY", Short: "Delete a key", Long: "Deletes an access key. This cannot be undone.",
-		Example: "  holdfast admin key delete ann AKIA…", Args: cobra.ExactArgs(2),
+		Example: "  holdfast admin key delete ann AKIA…",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if _, _, err := s.Client.CallIAM(ctx, "DeleteAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:]}); err != nil {
 				return err
@@ -49,7 +49,7 @@ func newKeyDeleteCmd(cli *session.CLI) *cobra.Command {
 
 func newKeyCreateCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "create USER", Short: "Create and print an access key for a user", Example: "  holdfast admin key create ann", Args: cobra.ExactArgs(1),
+		Use: "create USER", Short: "Create and print an access key for a user", Example: "  holdfast admin key create ann",
 		Long: "Creates an access key. The secret key is shown only once.",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			_, created, err := s.Client.CallIAM(ctx, "CreateAccessKey", url.Values{"UserName": args})
@@ -64,7 +64,7 @@ func newKeyCreateCmd(cli *session.CLI) *cobra.Command {
 
 func newKeyToggleCmd(cli *session.CLI, verb, status, short string) *cobra.Command {
 	return &cobra.Command{
-		Use: verb + " USER KEY", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.", Example: "  holdfast admin key " + verb + " ann AKIA…", Args: cobra.ExactArgs(2),
+		Use: verb + " USER KEY", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.", Example: "  holdfast admin key " + verb + " ann AKIA…",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if _, _, err := s.Client.CallIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:], "Status": {status}}); err != nil {
 				return err
@@ -86,7 +86,7 @@ The built-in policies ClusterViewer and ClusterOperator make administrators; onl
 		newPolicyAttachmentCmd(cli, "attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
 		newPolicyAttachmentCmd(cli, "detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
 		&cobra.Command{
-			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.", Example: "  holdfast admin policy delete photos", Args: cobra.ExactArgs(1),
+			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.", Example: "  holdfast admin policy delete photos",
 			RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 				arn, err := resolvePolicyARN(ctx, s, args[0])
 				if err == nil {
@@ -105,7 +105,7 @@ The built-in policies ClusterViewer and ClusterOperator make administrators; onl
 
 func newPolicyCreateCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "create NAME FILE", Short: "Create or update a policy from a JSON file", Example: "  holdfast admin policy create photos photos.json", Args: cobra.ExactArgs(2),
+		Use: "create NAME FILE", Short: "Create or update a policy from a JSON file", Example: "  holdfast admin policy create photos photos.json",
 		Long: "Creates a policy from a JSON file. If the policy already exists, the file becomes its new default\nversion. Takes effect on all nodes within 2 seconds.",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			document, err := readPolicy(args[1])
@@ -135,7 +135,7 @@ func newPolicyAttachmentCmd(cli *session.CLI, verb, short, action, resultPhrase 
 	var user, group, role string
 	cmd := &cobra.Command{
 		Use: verb + " NAME --user USER|--group GROUP|--role ROLE", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.",
-		Example: "  holdfast admin policy " + verb + " AmazonS3ReadOnlyAccess --user ann", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin policy " + verb + " AmazonS3ReadOnlyAccess --user ann",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			kind, name := "", ""
 			for k, n := range map[string]string{"User": user, "Group": group, "Role": role} {

@@ -27,7 +27,7 @@ type policyDetails struct {
 
 func newPolicyShowCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show a policy's document and where it is attached", Args: cobra.ExactArgs(1),
+		Use: "show NAME", Short: "Show a policy's document and where it is attached",
 		Long:    "Shows the default version of a policy, and the users, groups and roles that it is attached to.",
 		Example: "  holdfast admin policy show photos\n  holdfast admin policy show photos --json | jq .Document > photos.json",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {

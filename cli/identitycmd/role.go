@@ -31,7 +31,7 @@ with a token from an identity provider; see "holdfast admin oidc --help".`, `  h
 
 func newRoleCreateCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy", Args: cobra.ExactArgs(2),
+		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy",
 		Long: `Creates a role with no permissions. TRUST-FILE contains its trust policy in the AWS JSON format. If
 the role already exists, its trust policy is replaced. For example, this policy allows user ann to
 assume the role:
@@ -75,7 +75,7 @@ type roleDetails struct {
 func newRoleShowCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "show NAME", Short: "Show a role and its policies", Long: "Shows a role's ARN, its policies, and the trust policy that specifies who can assume it.",
-		Example: "  holdfast admin role show backup", Args: cobra.ExactArgs(1),
+		Example: "  holdfast admin role show backup",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			r, err := fetchRole(ctx, s, args[0])
 			if err != nil {

@@ -16,10 +16,10 @@ import (
 // empty name as the calling user.
 func withRootFlag(cli *session.CLI, cmd *cobra.Command) *cobra.Command {
 	root := cmd.Flags().Bool("root", false, "manage the keys of the account's root user; omit USER")
-	checkArgs, run := cmd.Args, cmd.RunE
+	run := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if !*root {
-			return checkArgs(cmd, args)
+			return cmdline.CheckArgumentCount(cmd, cmd.Use, args)
 		}
 		return cmdline.CheckArgumentCount(cmd, strings.Replace(cmd.Use, "USER", "--root", 1), args)
 	}

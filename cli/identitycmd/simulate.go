@@ -19,7 +19,7 @@ func newPolicySimulateCmd(cli *session.CLI) *cobra.Command {
 	var account, user, action, resource string
 	var conditions []string
 	cmd := &cobra.Command{
-		Use: "simulate --user USER --action ACTION --resource BUCKET/KEY", Short: "Show whether a request is allowed, and which statement decides", Args: cobra.NoArgs,
+		Use: "simulate --user USER --action ACTION --resource BUCKET/KEY", Short: "Show whether a request is allowed, and which statement decides",
 		Long: `Authorizes a request without performing it. The decision includes the policies of the user and
 its groups, the bucket policy, ACLs and object ownership. To include the policy of an access key,
 pass the key's ID as --user.

@@ -18,7 +18,7 @@ import (
 // the same arguments and prints the result.
 func newIAMActionCmd(cli *session.CLI, use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
+		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			form, values := url.Values{}, make([]any, len(args))
 			for i, p := range paramNames {
@@ -37,7 +37,7 @@ func newIAMActionCmd(cli *session.CLI, use, short, long, example, action, succes
 // result. See iamTable for the format of columns.
 func newIAMListCmd(cli *session.CLI, use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
 	return &cobra.Command{
-		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example, Args: cobra.ExactArgs(len(paramNames)),
+		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example,
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			form := url.Values{}
 			for i, p := range paramNames {
@@ -90,7 +90,7 @@ use --force to remove them first. Objects that the user uploaded are kept.`, "re
 func newIAMDeleteCmd(cli *session.CLI, noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a " + noun, Long: long, Example: "  holdfast admin " + noun + " delete " + example + " --force", Args: cobra.ExactArgs(1),
+		Use: "delete NAME", Short: "Delete a " + noun, Long: long, Example: "  holdfast admin " + noun + " delete " + example + " --force",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if force {
 				if err := removeDependencies(ctx, s, kind+"Name", args[0], deps); err != nil {

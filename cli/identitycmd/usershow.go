@@ -68,7 +68,7 @@ var errEmptyUserName = errors.New("the user name is empty")
 
 func newUserShowCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
-		Use: "show NAME", Short: "Show a user's policies, groups and access keys", Example: "  holdfast admin user show ann", Args: cobra.ExactArgs(1),
+		Use: "show NAME", Short: "Show a user's policies, groups and access keys", Example: "  holdfast admin user show ann",
 		Long: "Shows a user's policies, groups and access keys. Secret keys are not shown. A user is enabled if at\nleast one access key is active.",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			u, err := fetchUser(ctx, s, args[0])
@@ -158,7 +158,7 @@ nodes within 2 seconds.`)
 
 func newUserToggleCmd(cli *session.CLI, verb, status, short, long string) *cobra.Command {
 	return &cobra.Command{
-		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin user " + verb + " ann", Args: cobra.ExactArgs(1),
+		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin user " + verb + " ann",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 			if args[0] == "" {
 				return errEmptyUserName

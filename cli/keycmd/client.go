@@ -60,7 +60,6 @@ type keySession struct {
 // a session for that location.
 func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySession) error) *cobra.Command {
 	s := &keySession{}
-	cmd.Args = cobra.ExactArgs(1)
 	cmd.Long += "\n\n" + keyConnectionHelp
 	cmdline.BoolVar(cmd.Flags(), &s.json, "json", false, "print JSON")
 	cmd.RunE = func(cmd *cobra.Command, args []string) (err error) {

@@ -19,7 +19,6 @@ func NewKeyCmd() *cobra.Command {
   holdfast key register s3://vault --name backup-2027 --file new.key
   holdfast key rotate s3://vault --old my.key --new new.key
   holdfast key usage s3://vault --file my.key`,
-		Args: cobra.NoArgs,
 	}
 	key.AddCommand(&cobra.Command{
 		Use:   "new",
@@ -34,7 +33,6 @@ Holdfast does not store the key. If you lose it, objects encrypted with it canno
 		Example: `  holdfast key new
   # 32 raw bytes, for aws s3 cp --sse-c-key fileb://my.key
   [ -e my.key ] || (umask 077; holdfast key new | awk '/^key/ {print $2}' | base64 -d > my.key)`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			k, sum := local.NewCustomerKey()
 			_, err := fmt.Fprintf(cmd.OutOrStdout(), "key  %s\nMD5  %s\n", k, sum)

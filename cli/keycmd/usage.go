@@ -124,7 +124,7 @@ It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUplo
 		} else if allBuckets {
 			return nil
 		}
-		return cobra.ExactArgs(1)(cmd, args)
+		return cmdline.CheckArgumentCount(cmd, cmd.Use, args)
 	}
 	return cmd
 }

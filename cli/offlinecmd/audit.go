@@ -22,9 +22,7 @@ var errAuditVerifyFailed = errors.New("the audit log is incomplete or has been m
 
 // NewAuditCmd returns "holdfast audit".
 func NewAuditCmd() *cobra.Command {
-	cmd := &cobra.Command{Use: "audit", Short: "Verify audit log files", Example: "  holdfast audit verify /var/log/holdfast", Args: cobra.NoArgs}
-	cmd.AddCommand(newAuditVerifyCmd())
-	return cmd
+	return cmdline.Group("audit", "Verify audit log files", "", "  holdfast audit verify /var/log/holdfast", newAuditVerifyCmd())
 }
 
 func newAuditVerifyCmd() *cobra.Command {
@@ -46,7 +44,6 @@ The exit status is 0 if the log is intact, and 1 if lines are missing, were modi
 be written by the node.`,
 		Example: `  holdfast audit verify /var/log/holdfast
   holdfast audit verify audit-*.log --json`,
-		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			files, err := findAuditFiles(args)
 			if err != nil {

@@ -35,7 +35,6 @@ func NewComposeCmd() *cobra.Command {
 		Short:   "Support the cluster in docker-compose.yml",
 		Example: "  holdfast compose env",
 		Hidden:  true,
-		Args:    cobra.NoArgs,
 	}
 	var dir string
 	cmdline.PathVar(cmd.PersistentFlags(), &dir, local.SecretsDirFlag, ".", "`directory` with the files cluster.secret and credentials")
@@ -51,13 +50,11 @@ func NewComposeCmd() *cobra.Command {
 		Use:     "setup",
 		Short:   "Generate the secrets that are neither in the environment nor in --secrets-dir",
 		Example: "  holdfast compose setup --secrets-dir /data",
-		Args:    cobra.NoArgs,
 		RunE:    withDir(setUpCompose),
 	}, &cobra.Command{
 		Use:     "env",
 		Short:   "Print the shell variables that connect S3 clients and admin commands",
 		Example: `  eval "$(docker compose exec -T front /holdfast compose env)"`,
-		Args:    cobra.NoArgs,
 		RunE:    withDir(printComposeEnv),
 	})
 	return cmd

@@ -50,7 +50,6 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 		Example: `  holdfast dev
   holdfast dev --drives 4 --scheme 2+2 --dir /tmp/try --address 127.0.0.1:9100
   HOLDFAST_ROOT_USER=me HOLDFAST_ROOT_PASSWORD=mysecret holdfast dev`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := f.applyEnvAndFile(cmd); err != nil {
 				return err

@@ -41,7 +41,6 @@ that "holdfast admin repair status" shows during a rebuild, or set --repair-time
 		Example: `  holdfast durability --scheme 8+4 --drives 48 --nodes 8
   holdfast durability --drives 16 --nodes 4 --node-afr 0.5 --drive-size 4TB --repair-rate 200MB
   holdfast durability --scheme 4+2 --drives 6 --afr 5 --repair-time 48h`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("repair-time") {
 				var err error

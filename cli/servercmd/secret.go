@@ -23,7 +23,6 @@ func NewSecretCmd() *cobra.Command {
 		Use:     "secret",
 		Short:   "Generate a cluster secret or export the root key",
 		Example: "  holdfast secret new > cluster.secret",
-		Args:    cobra.NoArgs,
 	}
 	var file string
 	create := &cobra.Command{
@@ -37,7 +36,6 @@ If the output is redirected to a file, the file's mode is set to 0600, as the se
 		Example: `  holdfast secret new > cluster.secret
   holdfast secret new --file cluster.secret      # never overwrites a file
   export HOLDFAST_CLUSTER_SECRET="$(holdfast secret new)"`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return generateSecret(cmd.OutOrStdout(), file) },
 	}
 	cmdline.PathVar(create.Flags(), &file, "file", "", "write the secret to this new `file`, with mode 0600 (default: print it)")
@@ -57,7 +55,6 @@ needs to be backed up once.
 Anyone who has the root key and the drives can read all data encrypted with the cluster's own keys.
 It is safe to run this command while the servers are running.`,
 		Example: "  holdfast secret root-key /mnt/a --cluster-secret-file cluster.secret --file root.key",
-		Args:    cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			s, err := local.LoadSecretForDrives(secretFile, args)
 			if err != nil {

@@ -24,7 +24,6 @@ installed server. Clients need them if the server issues its own certificate.
 In pods deployed by the Helm chart, HOLDFAST_CA points to the cluster's CA.`,
 		Example: `  sudo holdfast admin ca > ca.pem
   kubectl exec holdfast-0 -- /holdfast admin ca > ca.pem`,
-		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmdline.ApplyEnv(cmd.InheritedFlags()); err != nil {
 				return err

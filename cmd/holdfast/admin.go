@@ -42,7 +42,6 @@ Specify a drive by its ID, a prefix of its ID, or NODE:PATH. Specify a node by i
   holdfast admin drive drain node1:/mnt/a --wait
   holdfast admin rebalance status --watch
   holdfast admin status --json | jq .redundancy`,
-		Args: cobra.NoArgs,
 	}
 	cli := session.NewCLI(cmd.PersistentFlags())
 	cmd.AddCommand(cli.NewCACmd())

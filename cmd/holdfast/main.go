@@ -75,6 +75,6 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 	)
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")
-	cmdline.ImproveArgumentErrors(root)
+	cmdline.CheckArguments(root)
 	return root
 }

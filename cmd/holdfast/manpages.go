@@ -19,7 +19,6 @@ func newManCmd() *cobra.Command {
 		Use:     "man DIR",
 		Short:   "Write manual pages to a directory, one per command",
 		Example: "  holdfast man ~/.local/share/man/man1",
-		Args:    cobra.ExactArgs(1),
 		Hidden:  true,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return writeManPages(cmd.Root(), args[0])
