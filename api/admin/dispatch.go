@@ -14,6 +14,7 @@ import (
 	"holdfast/cluster/operations"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
+	"holdfast/seal/kms"
 )
 
 // serve runs the handler of an authorized call, and writes the response.
@@ -122,10 +123,14 @@ func errorResponse(err error) (status int, code, message string) {
 	if e, ok := access.AsError(err); ok {
 		return accessErrorResponse(e)
 	}
-	if status, code, message, ok := kmsErrorResponse(err); ok {
-		return status, code, message
+	if code := kms.CodeOf(err); code == kms.NotFound {
+		return http.StatusNotFound, string(code), err.Error()
+	} else if code != "" {
+		return http.StatusConflict, string(code), err.Error()
 	}
 	switch kind.Of(err) {
+	case kind.Conflict:
+		return http.StatusConflict, "AlreadyExists", err.Error()
 	case kind.NoSuchBucket:
 		return http.StatusNotFound, "NoSuchBucket", err.Error()
 	case kind.NotFound:

@@ -2,11 +2,9 @@ package admin
 
 import (
 	"context"
-	"net/http"
 	"time"
 
 	"holdfast/identity/policy"
-	"holdfast/internal/kind"
 	"holdfast/seal/kms"
 )
 
@@ -77,20 +75,4 @@ func changeMasterKey(change func(MasterKeys, context.Context, string) error) fun
 		}
 		return MasterKey{Name: r.Name}, err
 	}
-}
-
-// kmsErrorResponse maps a KMS error to an HTTP status, error code and message. ok is false if err
-// is not a KMS error.
-func kmsErrorResponse(err error) (status int, code, message string, ok bool) {
-	switch code := kms.CodeOf(err); code {
-	case "":
-	case kms.NotFound:
-		return http.StatusNotFound, string(code), err.Error(), true
-	default:
-		return http.StatusConflict, string(code), err.Error(), true
-	}
-	if kind.Is(err, kind.Conflict) {
-		return http.StatusConflict, "AlreadyExists", err.Error(), true
-	}
-	return 0, "", "", false
 }

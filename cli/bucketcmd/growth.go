@@ -3,7 +3,6 @@ package bucketcmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"holdfast/api/admin"
@@ -77,14 +76,13 @@ func formatGrowth(n *int64) string {
 	return "+" + display.Bytes(*n)
 }
 
-func (g *UsageGrowth) print(w io.Writer) error {
+func (g *UsageGrowth) print(w *display.Screen) {
 	if g == nil {
-		return nil
+		return
 	}
 	text := fmt.Sprintf("\nGrowth since %s: %s, %s per day.", g.Since.Local().Format(time.DateOnly), formatGrowth(&g.Bytes), formatGrowth(&g.PerDay))
 	if g.FullAt != nil {
 		text += fmt.Sprintf(" At this rate, the cluster will be full around %s.", g.FullAt.Local().Format(time.DateOnly))
 	}
-	_, err := fmt.Fprintln(w, text)
-	return err
+	fmt.Fprintln(w, text)
 }

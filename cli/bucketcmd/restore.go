@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -141,7 +140,7 @@ func restoreBucket(ctx context.Context, s *session.Session, bucket string, flags
 	if err != nil {
 		return err
 	}
-	if err := printRestoreReport(s, &report, bucket+"/"+flags.prefix, to, flags.dryRun); err != nil {
+	if err := s.Print(&report, func() { printRestoreReport(s, &report, bucket+"/"+flags.prefix, to, flags.dryRun) }); err != nil {
 		return err
 	}
 	if report.Failed > 0 {
@@ -178,10 +177,7 @@ func fetchBucketCreationTime(ctx context.Context, s *session.Session, bucket str
 	return page.Buckets[0].Created, nil
 }
 
-func printRestoreReport(s *session.Session, report *restore.Report, location string, restoreTime time.Time, dryRun bool) error {
-	if s.JSON {
-		return s.PrintJSON(report)
-	}
+func printRestoreReport(s *session.Session, report *restore.Report, location string, restoreTime time.Time, dryRun bool) {
 	location = display.Printable(strings.TrimSuffix(location, "/"))
 	head := "Restored %s to its state at %s, except for versions that no longer exist.\n"
 	switch {
@@ -192,9 +188,7 @@ func printRestoreReport(s *session.Session, report *restore.Report, location str
 	case report.Failed > 0:
 		head = "Could not fully restore %s to its state at %s.\n"
 	}
-	if _, err := fmt.Fprintf(s.Out, head, location, display.ZonedTime(restoreTime)); err != nil {
-		return err
-	}
+	fmt.Fprintf(s.Out, head, location, display.ZonedTime(restoreTime))
 	t := display.NewTable("", ">OBJECTS", "")
 	t.AddRow("restored", display.Count(report.Restored), "reverted to their earlier content, "+display.Bytes(report.Bytes))
 	t.AddRow("deleted", display.Count(report.Deleted), "no version from that time exists; other versions are kept behind a delete marker")
@@ -205,17 +199,12 @@ func printRestoreReport(s *session.Session, report *restore.Report, location str
 	if report.Failed > 0 {
 		t.AddRow("failed", display.Count(report.Failed), "")
 	}
-	if err := t.Write(s.Out); err != nil {
-		return err
-	}
+	t.Print(s.Out)
 	if report.Restored > 0 && !dryRun {
-		if _, err := fmt.Fprintln(s.Out, "Retention, legal holds and ACLs were not copied to the restored versions. Tag changes that did not create a new version were not undone."); err != nil {
-			return err
-		}
+		fmt.Fprintln(s.Out, "Retention, legal holds and ACLs were not copied to the restored versions. Tag changes that did not create a new version were not undone.")
 	}
-	display.PrintList(io.Writer(s.Out), "Not restored:", formatObjectProblems(report.Problems, report.Failed))
-	display.PrintList(io.Writer(s.Out), "Notes:", formatObjectProblems(report.Notes, report.Noted))
-	return nil
+	display.PrintList(s.Out, "Not restored:", formatObjectProblems(report.Problems, report.Failed))
+	display.PrintList(s.Out, "Notes:", formatObjectProblems(report.Notes, report.Noted))
 }
 
 // formatObjectProblems returns one line per problem. If total is larger than len(problems), a final

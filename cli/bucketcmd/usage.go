@@ -34,6 +34,16 @@ type UsageRow struct {
 	Growth *int64 `json:"grown_bytes,omitempty"`
 }
 
+// add adds the counts of a bucket or an account to r.
+func (r *UsageRow) add(other *UsageRow) {
+	r.Buckets += max(1, other.Buckets)
+	r.Objects += other.Objects
+	r.Versions += other.Versions
+	r.DeleteMarkers += other.DeleteMarkers
+	r.Bytes += other.Bytes
+	r.UploadBytes += other.UploadBytes
+}
+
 func newUsageCmd(cli *session.CLI) *cobra.Command {
 	var prefix string
 	var byAccount, byUser, asCSV bool
@@ -87,10 +97,9 @@ imported, or stored before version 0.3.0.`,
 			case asCSV:
 				return writeUsageCSV(s, rows, byAccount)
 			}
-			if err := printUsageTable(s, rows, byAccount); err != nil {
-				return err
-			}
-			return g.print(s.Out)
+			printUsageTable(s, rows, byAccount)
+			g.print(s.Out)
+			return nil
 		}),
 	}
 	cmd.Flags().StringVar(&prefix, "prefix", "", "only include buckets whose names have this `prefix`")
@@ -145,12 +154,7 @@ func sumByAccount(rows []UsageRow) []UsageRow {
 			sum = &UsageRow{Account: r.Account, AccountID: r.AccountID}
 			sums[r.AccountID] = sum
 		}
-		sum.Buckets++
-		sum.Objects += r.Objects
-		sum.Versions += r.Versions
-		sum.DeleteMarkers += r.DeleteMarkers
-		sum.Bytes += r.Bytes
-		sum.UploadBytes += r.UploadBytes
+		sum.add(&r)
 		if sum.Buckets == 1 {
 			sum.Growth = new(int64)
 		}
@@ -167,7 +171,7 @@ func sumByAccount(rows []UsageRow) []UsageRow {
 	return all
 }
 
-func printUsageTable(s *session.Session, rows []UsageRow, byAccount bool) error {
+func printUsageTable(s *session.Session, rows []UsageRow, byAccount bool) {
 	head, name := "BUCKET", func(r *UsageRow) string { return r.Bucket }
 	if byAccount {
 		head, name = ">BUCKETS", func(r *UsageRow) string { return strconv.Itoa(r.Buckets) }
@@ -182,37 +186,30 @@ func printUsageTable(s *session.Session, rows []UsageRow, byAccount bool) error 
 		}
 		t.AddRow(name(r), r.Account, display.Count(r.Objects), display.Count(r.Versions), display.Count(r.DeleteMarkers), display.Bytes(r.Bytes), formatGrowth(r.Growth), quota,
 			display.Bytes(r.UploadBytes))
-		sum.UploadBytes += r.UploadBytes
-		sum.Buckets += max(1, r.Buckets)
-		sum.Objects, sum.Versions, sum.DeleteMarkers, sum.Bytes = sum.Objects+r.Objects, sum.Versions+r.Versions, sum.DeleteMarkers+r.DeleteMarkers, sum.Bytes+r.Bytes
+		sum.add(r)
 	}
 	total := "total"
 	if byAccount {
 		total = strconv.Itoa(sum.Buckets)
 	}
 	t.AddRow(total, "all", display.Count(sum.Objects), display.Count(sum.Versions), display.Count(sum.DeleteMarkers), display.Bytes(sum.Bytes), "", "", display.Bytes(sum.UploadBytes))
-	return t.Write(s.Out)
+	t.Print(s.Out)
 }
 
 func writeUsageCSV(s *session.Session, rows []UsageRow, byAccount bool) error {
-	w := csv.NewWriter(s.Out)
 	first := "bucket"
 	if byAccount {
 		first = "buckets"
 	}
-	// errors are reported by w.Error below
-	_ = w.Write([]string{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes", "upload_bytes"})
+	records := [][]string{{first, "account", "account_id", "objects", "versions", "delete_markers", "bytes", "quota_bytes", "upload_bytes"}}
 	for _, r := range rows {
 		name := r.Bucket
 		if byAccount {
 			name = strconv.Itoa(r.Buckets)
 		}
-		n := func(v int64) string { return strconv.FormatInt(v, 10) }
-		// errors are reported by w.Error below
-		_ = w.Write([]string{escapeCSVFormula(name), escapeCSVFormula(r.Account), r.AccountID, n(r.Objects), n(r.Versions), n(r.DeleteMarkers), n(r.Bytes), n(r.Quota), n(r.UploadBytes)})
+		records = append(records, []string{escapeCSVFormula(name), escapeCSVFormula(r.Account), r.AccountID, decimal(r.Objects), decimal(r.Versions), decimal(r.DeleteMarkers), decimal(r.Bytes), decimal(r.Quota), decimal(r.UploadBytes)})
 	}
-	w.Flush()
-	return w.Error()
+	return csv.NewWriter(s.Out).WriteAll(records)
 }
 
 // escapeCSVFormula prefixes text with a single quote if a spreadsheet would otherwise interpret it
@@ -223,3 +220,5 @@ func escapeCSVFormula(text string) string {
 	}
 	return text
 }
+
+func decimal(n int64) string { return strconv.FormatInt(n, 10) }

@@ -129,14 +129,9 @@ func userDisplayName(u *admin.UserUsage) (name, account string) {
 }
 
 func writeUserCSV(s *session.Session, rows []UserUsageRow) error {
-	w := csv.NewWriter(s.Out)
-	// errors are reported by w.Error below
-	_ = w.Write([]string{"user", "user_id", "account", "account_id", "buckets", "objects", "versions", "bytes"})
+	records := [][]string{{"user", "user_id", "account", "account_id", "buckets", "objects", "versions", "bytes"}}
 	for _, r := range rows {
-		n := func(v int64) string { return strconv.FormatInt(v, 10) }
-		// errors are reported by w.Error below
-		_ = w.Write([]string{escapeCSVFormula(r.User), escapeCSVFormula(r.UserID), escapeCSVFormula(r.Account), r.AccountID, strconv.Itoa(r.Buckets), n(r.Objects), n(r.Versions), n(r.Bytes)})
+		records = append(records, []string{escapeCSVFormula(r.User), escapeCSVFormula(r.UserID), escapeCSVFormula(r.Account), r.AccountID, strconv.Itoa(r.Buckets), decimal(r.Objects), decimal(r.Versions), decimal(r.Bytes)})
 	}
-	w.Flush()
-	return w.Error()
+	return csv.NewWriter(s.Out).WriteAll(records)
 }

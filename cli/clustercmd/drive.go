@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -195,14 +196,7 @@ func waitForDrain(ctx context.Context, s *session.Session, change *operations.Ch
 	defer line.Finish()
 	return s.WaitUntil(ctx, func(st *operations.Status) (bool, error) {
 		text, end, err := d.update(st)
-		if s.JSON {
-			if printed := s.PrintJSON(d.latest); printed != nil {
-				return true, printed
-			}
-		} else {
-			line.Show(text)
-		}
-		return end, err
+		return end, cmp.Or(s.Print(d.latest, func() { line.Show(text) }), err)
 	})
 }
 

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
@@ -46,12 +45,12 @@ func newMasterKeyListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the master keys", Long: "Lists the master keys, sorted by name. The keys sse-s3 and aws/s3 are created on first use.",
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListMasterKeys, admin.None{}, func(w io.Writer, all admin.MasterKeyList) error {
+			return session.Show(ctx, s, admin.ListMasterKeys, admin.None{}, func(w *display.Screen, all admin.MasterKeyList) {
 				t := display.NewTable("NAME", "STATE", ">VERSIONS", "CREATED", "ROTATED")
 				for _, k := range all.MasterKeys {
 					t.AddRow(k.Name, formatMasterKeyState(&k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
 				}
-				return t.Write(w)
+				t.Print(w)
 			})
 		}),
 	}

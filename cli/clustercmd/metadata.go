@@ -64,11 +64,7 @@ func backUpMetadata(ctx context.Context, s *session.Session) error {
 			done, err = true, errors.New(`the backup has stopped, because a group has no leader or a node restarted; `+
 				`check "holdfast admin status" and run the command again`)
 		}
-		if s.JSON {
-			return done, errors.Join(s.PrintJSON(st.Backup), err)
-		}
-		line.Show(text)
-		return done, err
+		return done, errors.Join(s.Print(st.Backup, func() { line.Show(text) }), err)
 	})
 }
 

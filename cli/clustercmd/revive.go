@@ -71,11 +71,7 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 			if err != nil {
 				return err
 			}
-			if s.JSON {
-				err = s.PrintJSON(l)
-			} else {
-				err = printReviveStatus(s.Out, l, code != "")
-			}
+			err = s.Print(l, func() { printReviveStatus(s.Out, l, code != "") })
 			if err == nil && l.Leaderless > 0 {
 				return errLeaderlessGroups
 			}
@@ -86,8 +82,7 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 	return cmd
 }
 
-func printReviveStatus(out io.Writer, report *revive.LossReport, revived bool) error {
-	w, flush := display.NewScreen(out).Buffered()
+func printReviveStatus(w *display.Screen, report *revive.LossReport, revived bool) {
 	if report.RestoreError != "" {
 		fmt.Fprintf(w, "The last recovery did not finish: %s\n\n", report.RestoreError)
 	}
@@ -105,7 +100,6 @@ func printReviveStatus(out io.Writer, report *revive.LossReport, revived bool) e
 	default:
 		printLostGroups(w, report)
 	}
-	return flush()
 }
 
 func printDamagedDrives(w io.Writer, report *revive.LossReport) {
@@ -120,14 +114,14 @@ A recovery without them would lose the changes that they still hold. Stop their 
 `)
 }
 
-func printLostGroups(w io.Writer, report *revive.LossReport) {
+func printLostGroups(w *display.Screen, report *revive.LossReport) {
 	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(report.Lost), report.Groups, display.Plural(int64(report.Drives), "drive"))
 	t := display.NewTable("MISSING DRIVE", "NODE", "PATH")
 	for _, d := range report.Missing {
 		t.AddRow(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))
 	}
 	if len(report.Missing) > 0 {
-		_ = t.Write(w) // w is buffered, so writing cannot fail
+		t.Print(w)
 		fmt.Fprintln(w)
 	}
 	t = display.NewTable("GROUP", ">REPLICAS LEFT", "RECOVERABLE")
@@ -154,7 +148,7 @@ func printLostGroups(w io.Writer, report *revive.LossReport) {
 		}
 		t.AddRow(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
 	}
-	_ = t.Write(w)
+	t.Print(w)
 	printSourceProblems(w, report)
 	if rollbacks > 0 {
 		fmt.Fprint(w, `

@@ -85,8 +85,8 @@ func setScheme(ctx context.Context, s *session.Session, scheme string, o schemeS
 		return err
 	}
 	if !s.JSON && (plan.Changed || o.dryRun) {
-		if err := printSchemePlan(s.Out, &plan); err != nil {
-			return err
+		if printSchemePlan(s.Out, &plan); s.Out.Err() != nil { // do not apply a plan that was not shown
+			return s.Out.Err()
 		}
 	}
 	if o.dryRun {
@@ -157,7 +157,7 @@ func isBlockedByLostData(st *operations.Status) bool {
 	return s.GroupsLeft == 0 && s.LeftCount > 0 && s.LeftCount <= min(s.Failed, st.Repair.LostData)
 }
 
-func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
+func printSchemePlan(w *display.Screen, p *operations.SchemePlan) {
 	t := display.NewTable("", "BEFORE", "AFTER")
 	row := func(name string, cell func(*operations.SchemeOutlook) string) {
 		t.AddRow(name, cell(&p.Before), cell(&p.After))
@@ -175,9 +175,7 @@ func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
 	row("Metadata replicas", func(o *operations.SchemeOutlook) string { return strconv.Itoa(o.Replicas) })
 	row("Usable capacity", func(o *operations.SchemeOutlook) string { return display.Bytes(o.UsableBytes) })
 	row("Usable and free", func(o *operations.SchemeOutlook) string { return display.Bytes(max(0, o.UsableFreeBytes)) })
-	if err := t.Write(w); err != nil {
-		return err
-	}
+	t.Print(w)
 	if p.Count == 0 {
 		fmt.Fprintf(w, "\nTo re-encode     nothing\n")
 	} else {
@@ -186,8 +184,7 @@ func printSchemePlan(w io.Writer, p *operations.SchemePlan) error {
 		fmt.Fprintf(w, "Time             %s at the rebalance rate, longer if the drives are slower\n", display.Duration(time.Duration(p.EtaSeconds)*time.Second))
 	}
 	display.PrintList(w, "Warnings", p.Warnings)
-	_, err := fmt.Fprintln(w)
-	return err
+	fmt.Fprintln(w)
 }
 
 func formatToleratedFailures(t operations.Tolerance) string {

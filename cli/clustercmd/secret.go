@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
-	"io"
 
 	"github.com/spf13/cobra"
 
@@ -58,7 +57,7 @@ Exit status:
 			if err != nil {
 				return err
 			}
-			if err := s.Print(&st, func() error { return printSecretStatus(s.Out, st) }); err != nil {
+			if err := s.Print(&st, func() { printSecretStatus(s.Out, st) }); err != nil {
 				return err
 			}
 			switch {
@@ -89,12 +88,12 @@ If restarting all nodes takes longer than a week, run the command again. It is s
 			if err != nil {
 				return err
 			}
-			return session.Show(ctx, s, admin.RotateSecret, admin.NewSecret{Text: text}, func(w io.Writer, st operations.SecretStatus) error {
+			return session.Show(ctx, s, admin.RotateSecret, admin.NewSecret{Text: text}, func(w *display.Screen, st operations.SecretStatus) {
 				if created {
 					fmt.Fprintf(w, "Created a new secret in %s.\n", args[0])
 				}
 				fmt.Fprintf(w, "The cluster now accepts the secret in %s (fingerprint %s) and the current one.\n\n", args[0], next.Fingerprint())
-				return printSecretStatus(w, st)
+				printSecretStatus(w, st)
 			})
 		}),
 	}
@@ -133,7 +132,7 @@ any node is unreachable or is already configured with the new secret.`,
 	return cmd
 }
 
-func printSecretStatus(w io.Writer, st operations.SecretStatus) error {
+func printSecretStatus(w *display.Screen, st operations.SecretStatus) {
 	t := display.NewTable("NODE", "SECRET", "FINGERPRINT", "ERROR")
 	for i := range st.Nodes {
 		n := &st.Nodes[i]
@@ -143,9 +142,6 @@ func printSecretStatus(w io.Writer, st operations.SecretStatus) error {
 		}
 		t.AddRow(n.Name, word, n.Fingerprint, n.Error)
 	}
-	if err := t.Write(w); err != nil {
-		return err
-	}
+	t.Print(w)
 	fmt.Fprintf(w, "\n%s\n", st.Message)
-	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -50,11 +49,7 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 			if err != nil {
 				return err
 			}
-			if s.JSON {
-				if err := s.PrintJSON(&u); err != nil {
-					return err
-				}
-			} else if err := printUpgradeStatus(s.Out, &u); err != nil {
+			if err := s.Print(&u, func() { printUpgradeStatus(s.Out, &u) }); err != nil {
 				return err
 			}
 			if !u.MayStop {
@@ -69,29 +64,21 @@ Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node 
 with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
 		Example: "  holdfast admin upgrade finish",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			done, err := admin.FinishUpgrade.Call(ctx, s.Client, admin.None{})
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(&done)
-			}
-			text := "The cluster now uses protocol level %d.\n"
-			if !done.Changed {
-				text = "Nothing to finish: the cluster already uses protocol level %d, the highest that all nodes support.\n"
-			}
-			_, err = fmt.Fprintf(s.Out, text, done.Level)
-			return err
+			return session.Report(ctx, s, admin.FinishUpgrade, admin.None{}, func(done operations.FinishResult) string {
+				if !done.Changed {
+					return fmt.Sprintf("Nothing to finish: the cluster already uses protocol level %d, the highest that all nodes support.", done.Level)
+				}
+				return fmt.Sprintf("The cluster now uses protocol level %d.", done.Level)
+			})
 		}),
 	})
 	return cmd
 }
 
-func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
-	w, flush := display.NewScreen(out).Buffered()
+func printUpgradeStatus(w *display.Screen, u *operations.Upgrade) {
 	t := display.NewTable("NODE", "HEALTH", "VERSION", ">LEVELS", "UPGRADED")
 	for _, n := range u.Nodes {
-		health, levels, replaced := "ok", "none", "-"
+		health, levels := "ok", "none"
 		if !n.Alive {
 			health = "UNREACHABLE"
 		}
@@ -101,14 +88,9 @@ func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
 				levels += "-" + strconv.FormatUint(uint64(n.MaxLevel), 10)
 			}
 		}
-		if !n.Replaced.IsZero() {
-			replaced = n.Replaced.UTC().Format("2006-01-02 15:04 UTC")
-		}
-		t.AddRow(n.Name, health, n.Version, levels, replaced)
+		t.AddRow(n.Name, health, n.Version, levels, display.OptionalTimestamp(n.Replaced))
 	}
-	if err := t.Write(w); err != nil {
-		return err
-	}
+	t.Print(w)
 	fmt.Fprintf(w, "\nProtocol level %d. Next: %s.\n", u.Level, u.Advice)
 	switch {
 	case u.MayStop && u.WritesPause:
@@ -118,5 +100,4 @@ func printUpgradeStatus(out io.Writer, u *operations.Upgrade) error {
 	default:
 		display.PrintList(w, "Do not stop a node now:", u.Wait)
 	}
-	return flush()
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/cli/display"
 	"holdfast/cluster/operations"
 	"holdfast/internal/testsupport/clitest"
 )
@@ -21,9 +22,7 @@ func TestUpgradeStatusMatchesGolden(t *testing.T) {
 	show := func(name string) {
 		t.Helper()
 		var b bytes.Buffer
-		if err := printUpgradeStatus(&b, &u); err != nil {
-			t.Fatal(err)
-		}
+		printUpgradeStatus(display.NewScreen(&b), &u)
 		checkGolden(t, name, b.String())
 	}
 	show("admin-upgrade")

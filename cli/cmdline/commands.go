@@ -50,7 +50,7 @@ func suggestCommand(group *cobra.Command, name string) *cobra.Command {
 	var best *cobra.Command
 	bestEdits := 1 + (len(name)+1)/3 // one edit per three letters
 	for _, cmd := range level {
-		edits := editDistance(name, cmd.Name())
+		edits := EditDistance(name, cmd.Name())
 		if slices.ContainsFunc(commandSynonyms, func(verbs []string) bool { return slices.Contains(verbs, name) && slices.Contains(verbs, cmd.Name()) }) {
 			edits = 0
 		} else if len(name) > 1 && strings.HasPrefix(cmd.Name(), name) {
@@ -159,3 +159,11 @@ func Group(use, short, long, example string, subcommands ...*cobra.Command) *cob
 
 // ExitIncomplete is the exit status of a command that finished, but could not process some objects.
 const ExitIncomplete ExitStatus = 1
+
+// RequireFlags marks the named flags of cmd as required, and returns cmd.
+func RequireFlags(cmd *cobra.Command, names ...string) *cobra.Command {
+	for _, name := range names {
+		_ = cmd.MarkFlagRequired(name) // fails only if the flag is not defined
+	}
+	return cmd
+}

@@ -84,16 +84,16 @@ func ClosestName(name string, names []string) string {
 	}
 	best, edits := "", 1+max(2, len(name)/4)
 	for _, n := range names {
-		if d := editDistance(name, strings.TrimPrefix(n, EnvPrefix)); d < edits {
+		if d := EditDistance(name, strings.TrimPrefix(n, EnvPrefix)); d < edits {
 			best, edits = n, d
 		}
 	}
 	return best
 }
 
-// editDistance returns the number of edits needed to turn a into b. An edit inserts, deletes or
+// EditDistance returns the number of edits needed to turn a into b. An edit inserts, deletes or
 // replaces a byte, or swaps two adjacent bytes.
-func editDistance(a, b string) int {
+func EditDistance(a, b string) int {
 	rows := make([][]int, len(a)+1) // rows[i][j] is the distance from a[:i] to b[:j]
 	for i := range rows {
 		rows[i] = make([]int, len(b)+1)

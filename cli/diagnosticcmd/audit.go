@@ -56,13 +56,12 @@ full entries. Fails if no node has an audit log.
 			if err := checkAuditSearched(found); err != nil {
 				return err
 			}
-			if s.JSON {
-				return s.PrintJSON(found)
-			}
-			if len(q.period) > 0 {
-				fmt.Fprintf(s.Prompt.Out, "Searched %s.\n", strings.Join(q.period, " and "))
-			}
-			return printAuditEntries(s, found, q.Key)
+			return s.Print(found, func() {
+				if len(q.period) > 0 {
+					fmt.Fprintf(s.Prompt.Out, "Searched %s.\n", strings.Join(q.period, " and "))
+				}
+				printAuditEntries(s, found, q.Key)
+			})
 		}),
 	}
 	flags := cmd.Flags()
@@ -172,7 +171,7 @@ func parseAuditEntry(line json.RawMessage) *audit.Entry {
 
 // printAuditEntries prints the search results as a table. For multi-object requests, it shows only
 // the objects whose keys start with keyPrefix.
-func printAuditEntries(s *session.Session, page *operations.AuditPage, keyPrefix string) error {
+func printAuditEntries(s *session.Session, page *operations.AuditPage, keyPrefix string) {
 	t := display.NewTable("TIME", "ACCOUNT", "USER", "OPERATION", "OBJECT", "VERSION", "STATUS", ">DURATION", "FROM", "NODE")
 	for _, line := range page.Lines {
 		e := parseAuditEntry(line)
@@ -211,9 +210,7 @@ func printAuditEntries(s *session.Session, page *operations.AuditPage, keyPrefix
 		}
 	}
 	if len(page.Lines) > 0 {
-		if err := t.Write(s.Out); err != nil {
-			return err
-		}
+		t.Print(s.Out)
 	}
 	var notes []string
 	switch {
@@ -231,6 +228,5 @@ func printAuditEntries(s *session.Session, page *operations.AuditPage, keyPrefix
 	if len(page.Missing) > 0 {
 		notes = append(notes, "Nodes not searched because they are unreachable, run an older release or have no audit log (--audit-log): "+strings.Join(page.Missing, ", "))
 	}
-	_, err := fmt.Fprintln(s.Out, strings.Join(notes, "\n"))
-	return err
+	fmt.Fprintln(s.Out, strings.Join(notes, "\n"))
 }

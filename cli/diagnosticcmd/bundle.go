@@ -123,9 +123,7 @@ func collectBundle(ctx context.Context, s *session.Session, archive *bundleArchi
 	line, done := s.NewProgressLine(), 0
 	defer line.Finish()
 	showProgress := func() {
-		if !s.JSON {
-			line.Show(fmt.Sprintf("Collecting: %d of %s done", done, display.Plural(len(list.Nodes), "node")))
-		}
+		line.Show(fmt.Sprintf("Collecting: %d of %s done", done, display.Plural(len(list.Nodes), "node")))
 	}
 	showProgress()
 	var status json.RawMessage // keeps the fields that this release does not know

@@ -81,24 +81,17 @@ func showRecentRequests(ctx context.Context, s *session.Session, o *traceOptions
 	if err != nil {
 		return fmt.Errorf("--since: %w", err)
 	}
-	found, err := admin.ListRecentRequests.Call(ctx, s.Client, admin.TraceSearch{TraceFilter: o.TraceFilter, TimeRange: admin.TimeRange{Since: since}})
-	if err != nil {
-		return err
-	}
-	if s.JSON {
-		return s.PrintJSON(found)
-	}
-	for i := range found.Requests {
-		if _, err := fmt.Fprintln(s.Out, formatTraceEntry(&found.Requests[i])); err != nil {
-			return err
+	search := admin.TraceSearch{TraceFilter: o.TraceFilter, TimeRange: admin.TimeRange{Since: since}}
+	return session.Show(ctx, s, admin.ListRecentRequests, search, func(w *display.Screen, found operations.RecentRequests) {
+		for i := range found.Requests {
+			fmt.Fprintln(w, formatTraceEntry(&found.Requests[i]))
 		}
-	}
-	fmt.Fprintf(s.Prompt.Out, "%s. Nodes retain only a few slow and failed requests for every 10 seconds of the last hour.\n", display.Plural(len(found.Requests), "request"))
-	if found.More {
-		fmt.Fprintln(s.Prompt.Out, "Older requests were omitted; add a filter to see them.")
-	}
-	printMissingNodes(s.Prompt.Out, found.Missing)
-	return nil
+		fmt.Fprintf(s.Prompt.Out, "%s. Nodes retain only a few slow and failed requests for every 10 seconds of the last hour.\n", display.Plural(len(found.Requests), "request"))
+		if found.More {
+			fmt.Fprintln(s.Prompt.Out, "Older requests were omitted; add a filter to see them.")
+		}
+		printMissingNodes(s.Prompt.Out, found.Missing)
+	})
 }
 
 func printMissingNodes(w io.Writer, missing []operations.MissingNode) {

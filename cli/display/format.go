@@ -1,6 +1,7 @@
 package display
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strconv"
@@ -51,6 +52,14 @@ func Duration(d time.Duration) string {
 // Timestamp formats t in UTC, to the minute.
 func Timestamp(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
+// OptionalTimestamp is like Timestamp, but returns "-" for the zero time.
+func OptionalTimestamp(t time.Time) string {
+	if t.IsZero() {
+		return "-"
+	}
+	return Timestamp(t)
+}
+
 // Plural returns n followed by noun, adding an "s" unless n is 1.
 func Plural[N int | int64](n N, noun string) string {
 	if n == 1 {
@@ -63,12 +72,7 @@ func Plural[N int | int64](n N, noun string) string {
 func ShortID(id string) string { return id[:min(8, len(id))] }
 
 // OrDash returns text, or "-" if text is empty.
-func OrDash(text string) string {
-	if text == "" {
-		return "-"
-	}
-	return text
-}
+func OrDash(text string) string { return cmp.Or(text, "-") }
 
 // PrintList prints items as a bulleted list under heading. It prints nothing if there are no items.
 func PrintList(w io.Writer, heading string, items []string) {

@@ -21,7 +21,7 @@ func NewThrottledProgress(s *Screen, quiet bool) *ThrottledProgress {
 
 // Show displays the result of format, unless the previous update was too recent.
 func (p *ThrottledProgress) Show(format func() string) {
-	every := ProgressInterval
+	every := progressInterval
 	if p.screen.Terminal {
 		every = 200 * time.Millisecond
 	}
@@ -75,5 +75,5 @@ func EstimateTimeLeft(remaining int64, rate float64) time.Duration {
 	return time.Duration(min(float64(remaining)/rate, 1e9) * float64(time.Second))
 }
 
-// ProgressInterval is the time between progress lines when the output is not a terminal.
-const ProgressInterval = 30 * time.Second
+// progressInterval is the time between progress lines when the output is not a terminal.
+const progressInterval = 30 * time.Second

@@ -49,7 +49,7 @@ const promptTimeout = time.Minute
 // script.
 //
 // The timeout is for unattended scripts that run with a terminal, as under "ssh -t". Do not use
-// confirm for a step that destroys data.
+// Confirm for a step that destroys data.
 func (p Prompter) Confirm(ctx context.Context, question string) (bool, error) {
 	fmt.Fprintf(p.Out, "If you do not answer within %s, the command continues.\n", Duration(promptTimeout))
 	yes, err := p.Ask(ctx, question)
@@ -62,7 +62,7 @@ func (p Prompter) Confirm(ctx context.Context, question string) (bool, error) {
 
 var errPromptTimeout = errors.New("the prompt timed out; no changes were made")
 
-// Ask is like confirm, but returns errPromptTimeout if there is no response.
+// Ask is like Confirm, but returns errPromptTimeout if there is no response.
 func (p Prompter) Ask(ctx context.Context, question string) (bool, error) {
 	fmt.Fprint(p.Out, question, " [y/N] ")
 	answer := make(chan string, 1)

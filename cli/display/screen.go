@@ -49,6 +49,7 @@ type Screen struct {
 	Terminal bool       // whether progress lines can be redrawn in place
 	color    bool       // whether tables are colored
 	width    func() int // returns the current width of the terminal; nil if it is not a terminal
+	err      error      // the first write error
 	pending  []byte     // incomplete UTF-8 sequence or CR held over from the last write
 }
 
@@ -98,14 +99,24 @@ func (s *Screen) Write(p []byte) (int, error) {
 		}
 	}
 	s.pending = append(s.pending[:0], text[end:]...)
-	if _, err := io.WriteString(s.raw, escapeInvisible(text[:end], true)); err != nil {
-		return 0, err
+	if s.writeRaw(escapeInvisible(text[:end], true)); s.err != nil {
+		return 0, s.err
 	}
 	return len(p), nil
 }
 
+func (s *Screen) writeRaw(text string) {
+	if s.err == nil {
+		_, s.err = io.WriteString(s.raw, text)
+	}
+}
+
+// Err returns the first error that occurred while writing. Later writes have no effect, so a command
+// can print all its output and then check for an error once.
+func (s *Screen) Err() error { return s.err }
+
 // Clear erases the terminal.
-func (s *Screen) Clear() { fmt.Fprint(s.raw, "\x1b[H\x1b[2J") }
+func (s *Screen) Clear() { s.writeRaw("\x1b[H\x1b[2J") }
 
 // ReplaceLine overwrites the current terminal line with text.
-func (s *Screen) ReplaceLine(text string) { fmt.Fprint(s.raw, "\r\x1b[K"+Printable(text)) }
+func (s *Screen) ReplaceLine(text string) { s.writeRaw("\r\x1b[K" + Printable(text)) }

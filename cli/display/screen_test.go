@@ -2,6 +2,8 @@ package display
 
 import (
 	"bytes"
+	"errors"
+	"io"
 	"strings"
 	"testing"
 	"unicode/utf8"
@@ -38,5 +40,24 @@ func TestScreenHandlesRunesSplitAcrossWrites(t *testing.T) {
 	}
 	if out.String() != want {
 		t.Errorf("got %q, want %q", &out, want)
+	}
+}
+
+// failingWriter fails its first write and accepts the others.
+type failingWriter struct{ writes int }
+
+func (w *failingWriter) Write(p []byte) (int, error) {
+	if w.writes++; w.writes == 1 {
+		return 0, io.ErrShortWrite
+	}
+	return len(p), nil
+}
+
+func TestScreenKeepsFirstWriteError(t *testing.T) {
+	w := &failingWriter{}
+	s := NewScreen(w)
+	NewTable("A").Print(s)
+	if _, err := s.Write([]byte("more")); !errors.Is(err, io.ErrShortWrite) || !errors.Is(s.Err(), io.ErrShortWrite) || w.writes != 1 {
+		t.Errorf("Write returned %v and Err %v after %d writes", err, s.Err(), w.writes)
 	}
 }

@@ -2,6 +2,7 @@ package display
 
 import (
 	"io"
+	"math"
 	"strings"
 	"unicode/utf8"
 )
@@ -31,39 +32,20 @@ const columnGap = "  "
 // Write prints the table. On a terminal, the table is colored and fitted to the width. Other output
 // has one line per row, for scripts.
 func (t *Table) Write(w io.Writer) error {
-	right := make([]bool, len(t.Headers))
-	width := make([]int, len(t.Headers))
-	head := make([]string, len(t.Headers))
-	for i, h := range t.Headers {
-		head[i], right[i] = strings.CutPrefix(Printable(h), ">")
+	s := NewScreen(w)
+	t.Print(s)
+	return s.Err()
+}
+
+// Print is like Write, but leaves it to the screen's owner to check for errors.
+func (t *Table) Print(s *Screen) {
+	l := tableLayout{rows: t.Rows, width: math.MaxInt, measure: utf8.RuneCountInString}
+	if s.width != nil {
+		l.width, l.measure, l.color = s.width(), displayWidth, s.color
 	}
-	if s := NewScreen(w); s.width != nil {
-		// Bypass the screen, which would escape the colors. The cells were escaped by AddRow.
-		_, err := io.WriteString(s.raw, (&terminalTable{head: head, right: right, rows: t.Rows, width: s.width(), color: s.color}).render())
-		return err
+	for _, h := range t.Headers {
+		name, right := strings.CutPrefix(Printable(h), ">")
+		l.head, l.right = append(l.head, name), append(l.right, right)
 	}
-	all := append([][]string{head}, t.Rows...)
-	for _, row := range all {
-		for i, cell := range row {
-			width[i] = max(width[i], utf8.RuneCountInString(cell))
-		}
-	}
-	var b strings.Builder
-	for _, row := range all {
-		var line strings.Builder
-		for i, cell := range row {
-			if i > 0 {
-				line.WriteString(columnGap)
-			}
-			pad := strings.Repeat(" ", width[i]-utf8.RuneCountInString(cell))
-			if right[i] {
-				line.WriteString(pad + cell)
-			} else {
-				line.WriteString(cell + pad)
-			}
-		}
-		b.WriteString(strings.TrimRight(line.String(), " ") + "\n")
-	}
-	_, err := io.WriteString(w, b.String())
-	return err
+	s.writeRaw(l.render()) // the cells were escaped by AddRow, and the colors must not be escaped
 }

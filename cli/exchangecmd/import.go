@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -91,10 +90,7 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 	cmdline.PathVar(cmd.Flags(), &credentials, "credentials-file", "", "`file` with the access key and secret key of the store, mode 0600")
 	cmdline.PathVar(cmd.Flags(), &ca, "ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
 	cmd.Flags().StringVar(&region, "region", "us-east-1", "region of the store, used to sign requests")
-	for _, name := range []string{"url", "credentials-file"} {
-		_ = cmd.MarkFlagRequired(name)
-	}
-	return cmd
+	return cmdline.RequireFlags(cmd, "url", "credentials-file")
 }
 
 func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err error) {
@@ -111,12 +107,12 @@ func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w io.Writer, all []importer.Source) error {
+			return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w *display.Screen, all []importer.Source) {
 				t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
 				for i := range all {
 					t.AddRow(all[i].Name, all[i].URL, all[i].AccessKey, display.Timestamp(all[i].Added))
 				}
-				return t.Write(w)
+				t.Print(w)
 			})
 		}),
 	}
@@ -131,45 +127,37 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 			if !s.JSON {
 				fmt.Fprintln(s.Out, "Scanning the source. This takes up to 40 seconds.")
 			}
-			all, err := admin.PlanImport.Call(ctx, s.Client, importBuckets(args))
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(all)
-			}
-			t := display.NewTable("BUCKET", ">KEYS", ">VERSIONS", ">SIZE", "NOTE")
-			for i := range all {
-				b := &all[i]
-				more, notes := "", []string{}
-				if !b.Complete {
-					more = "+"
+			return session.Show(ctx, s, admin.PlanImport, importBuckets(args), func(_ *display.Screen, all []importer.PlannedBucket) {
+				t := display.NewTable("BUCKET", ">KEYS", ">VERSIONS", ">SIZE", "NOTE")
+				for i := range all {
+					b := &all[i]
+					more, notes := "", []string{}
+					if !b.Complete {
+						more = "+"
+					}
+					if b.Problem != "" {
+						notes = append(notes, b.Problem)
+					}
+					if b.Renamed > 0 {
+						notes = append(notes, display.Count(b.Renamed)+" versions will get a new version ID")
+					}
+					t.AddRow(b.Name, display.Count(b.Keys)+more, display.Count(b.Versions)+more, display.Bytes(b.Bytes)+more, strings.Join(notes, "; "))
 				}
-				if b.Problem != "" {
-					notes = append(notes, b.Problem)
+				t.Print(s.Out)
+				for i := range all {
+					printSettingNotes(s.Out, all[i].Name, all[i].Settings, all[i].Notes)
+					if len(all[i].Blockers) > 0 {
+						fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
+					}
 				}
-				if b.Renamed > 0 {
-					notes = append(notes, display.Count(b.Renamed)+" versions will get a new version ID")
+				// Buckets can be imported even if the credentials lack permission to export users.
+				if users, err := admin.PlanUserImport.Call(ctx, s.Client, admin.SourceUsers{Source: args[0]}); err != nil {
+					fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
+				} else if users != nil {
+					fmt.Fprintln(s.Out)
+					printImportedUsers(s.Out, users, true)
 				}
-				t.AddRow(b.Name, display.Count(b.Keys)+more, display.Count(b.Versions)+more, display.Bytes(b.Bytes)+more, strings.Join(notes, "; "))
-			}
-			if err := t.Write(s.Out); err != nil {
-				return err
-			}
-			for i := range all {
-				printSettingNotes(s.Out, all[i].Name, all[i].Settings, all[i].Notes)
-				if len(all[i].Blockers) > 0 {
-					fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
-				}
-			}
-			// Buckets can be imported even if the credentials lack permission to export users.
-			if users, err := admin.PlanUserImport.Call(ctx, s.Client, admin.SourceUsers{Source: args[0]}); err != nil {
-				fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
-			} else if users != nil {
-				fmt.Fprintln(s.Out)
-				printImportedUsers(s.Out, users, true)
-			}
-			return nil
+			})
 		}),
 	}
 }

@@ -1,6 +1,7 @@
 package exchangecmd
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -36,23 +37,14 @@ Holdfast cluster and was added with root credentials, these versions are copied 
 			if watch {
 				return watchImport(ctx, s, source, func(*importer.Status) bool { return false })
 			}
-			all, err := admin.ListImports.Call(ctx, s.Client, admin.SourceRef{Source: source})
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(all)
-			}
-			if len(all) == 0 {
-				_, err := fmt.Fprintln(s.Out, `No imports. To get started, run: holdfast admin import --help`)
-				return err
-			}
-			for i := range all {
-				if err := printImport(s.Out, &all[i], nil); err != nil {
-					return err
+			return session.Show(ctx, s, admin.ListImports, admin.SourceRef{Source: source}, func(w *display.Screen, all []importer.Status) {
+				if len(all) == 0 {
+					fmt.Fprintln(w, `No imports. To get started, run: holdfast admin import --help`)
 				}
-			}
-			return nil
+				for i := range all {
+					printImport(w, &all[i], nil)
+				}
+			})
 		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
@@ -71,21 +63,18 @@ func watchImport(ctx context.Context, s *session.Session, source string, isDone 
 		if err != nil {
 			return err
 		}
-		if s.JSON {
-			err = s.PrintJSON(all)
-		} else if s.Out.Terminal {
-			s.Out.Clear()
-		}
+		err = s.Print(all, func() {
+			if s.Out.Terminal {
+				s.Out.Clear()
+			}
+			for i, st := range all {
+				estimators[st.Source] = cmp.Or(estimators[st.Source], &display.RateEstimator{})
+				printImport(s.Out, &all[i], estimators[st.Source])
+			}
+		})
 		ended := len(all) > 0
 		for i := range all {
-			st := &all[i]
-			if estimators[st.Source] == nil {
-				estimators[st.Source] = &display.RateEstimator{}
-			}
-			if !s.JSON && err == nil {
-				err = printImport(s.Out, st, estimators[st.Source])
-			}
-			ended = ended && isDone(st)
+			ended = ended && isDone(&all[i])
 		}
 		if err != nil || ended {
 			return err
@@ -98,7 +87,7 @@ func watchImport(ctx context.Context, s *session.Session, source string, isDone 
 
 // printImport prints the status of one import. The estimator tracks the transfer rate across calls,
 // and is nil if the status is printed only once.
-func printImport(w io.Writer, st *importer.Status, estimator *display.RateEstimator) error {
+func printImport(w *display.Screen, st *importer.Status, estimator *display.RateEstimator) {
 	state := st.State
 	switch st.State {
 	case importer.Switched:
@@ -145,9 +134,7 @@ func printImport(w io.Writer, st *importer.Status, estimator *display.RateEstima
 		}
 	}
 	fmt.Fprint(w, "\n\n")
-	if err := t.Write(w); err != nil {
-		return err
-	}
+	t.Print(w)
 	for i := range st.BucketStates {
 		m := &st.BucketStates[i]
 		printSettingNotes(w, m.Bucket, m.Settings, m.Notes)
@@ -162,8 +149,7 @@ func printImport(w io.Writer, st *importer.Status, estimator *display.RateEstima
 			fmt.Fprintf(w, "\n%s/%s: %s\n", m.Bucket, display.Printable(x.Key), display.Printable(x.Reason))
 		}
 	}
-	_, err := fmt.Fprintln(w)
-	return err
+	fmt.Fprintln(w)
 }
 
 // printSettingNotes prints the bucket settings that cannot be imported, followed by any notes.

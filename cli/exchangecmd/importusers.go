@@ -54,11 +54,8 @@ administrative permissions.`,
 				return err
 			case u == nil:
 				return errors.New("--dry-run requires a MinIO source")
-			case s.JSON:
-				return s.PrintJSON(u)
 			}
-			printImportedUsers(s.Out, u, dryRun)
-			return nil
+			return s.Print(u, func() { printImportedUsers(s.Out, u, dryRun) })
 		}),
 	}
 	cmd.Flags().StringVar(&root, "root", "", "`name` of the source's root user (MINIO_ROOT_USER)")

@@ -65,8 +65,5 @@ you replace the target.`,
 	cmdline.BoolVar(cmd.Flags(), &t.ReplicateSSEC, "replicate-sse-c", false, "send SSE-C objects to a Holdfast cluster as ciphertext")
 	cmdline.PathVar(cmd.Flags(), &files.credentials, "target-credentials", "", "`file` with an access key and secret key of the store, mode 0600")
 	cmdline.PathVar(cmd.Flags(), &files.ca, "target-ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
-	for _, name := range []string{"url", "target-credentials"} {
-		_ = cmd.MarkFlagRequired(name)
-	}
-	return cmd
+	return cmdline.RequireFlags(cmd, "url", "target-credentials")
 }

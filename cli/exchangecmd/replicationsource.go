@@ -3,7 +3,6 @@ package exchangecmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,8 +58,7 @@ source rotate the SSE-C keys of versions that were written in this cluster.`,
 	}
 	cmd.Flags().StringSliceVar(&buckets, "buckets", nil, "comma-separated bucket `names`")
 	cmdline.BoolVar(cmd.Flags(), &lift, "lift-locks", false, "allow the source to remove legal holds and governance retention")
-	_ = cmd.MarkFlagRequired("buckets")
-	return cmd
+	return cmdline.RequireFlags(cmd, "buckets")
 }
 
 func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
@@ -68,16 +66,13 @@ func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w io.Writer, all admin.SourceList) error {
+			return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w *display.Screen, all admin.SourceList) {
 				t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
 				for _, one := range all.Sources {
 					t.AddRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
 				}
-				if err := t.Write(w); err != nil {
-					return err
-				}
+				t.Print(w)
 				display.PrintList(w, "Refused", rejectedSourceWarnings(&all))
-				return nil
 			})
 		}),
 	}

@@ -59,10 +59,7 @@ customer-provided key, whatever their status. They fail unless the target has --
 				}
 				out.Versions = append(out.Versions, t)
 			}
-			if s.JSON {
-				return s.PrintJSON(out)
-			}
-			return out.print(s)
+			return s.Print(out, func() { out.print(s) })
 		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &count, "count", false, "count the versions that have been replicated and those that will not be")
@@ -98,60 +95,48 @@ const maxShownFailures = 20
 
 // printVersionCounts prints the version counts of each bucket, followed by examples of failed
 // versions.
-func printVersionCounts(s *session.Session, tallies []*replicator.Tally) error {
+func printVersionCounts(s *session.Session, tallies []*replicator.Tally) {
 	t := display.NewTable("BUCKET", ">VERSIONS", ">REPLICATED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
 	for _, b := range tallies {
 		t.AddRow(b.Bucket, display.Count(b.Versions), display.Count(b.Arrived), display.Count(b.Waiting), display.Count(b.Failed), display.Count(b.SSEC), display.Count(b.Uncovered))
 	}
 	fmt.Fprintln(s.Out)
-	if err := t.Write(s.Out); err != nil {
-		return err
-	}
+	t.Print(s.Out)
 	for _, b := range tallies {
 		for _, x := range b.Examples {
 			fmt.Fprintf(s.Out, "\n%s/%s, version %s: %s\n", b.Bucket, display.Printable(x.Key), x.VersionID, display.Printable(x.Reason))
 		}
 	}
-	return nil
 }
 
-func (r *replicationStatus) print(s *session.Session) error {
+func (r *replicationStatus) print(s *session.Session) {
 	for _, b := range r.Existing {
 		if b.Idle {
 			fmt.Fprintf(s.Out, "The replication rules of bucket %s have no effect because they do not refer to a target. Add the target and apply the rules again.\n", b.Bucket)
 		}
 	}
 	if len(r.Targets) == 0 {
-		_, err := fmt.Fprintln(s.Out, "No replication targets. To get started, run: holdfast admin replication --help")
-		return err
+		fmt.Fprintln(s.Out, "No replication targets. To get started, run: holdfast admin replication --help")
+		return
 	}
 	t := display.NewTable("STORE", "ADDRESS", ">BEHIND", ">WAITING", "LAST SUCCESS", "LAST ERROR")
 	for i := range r.Targets {
 		one := &r.Targets[i]
-		last := "-"
-		if !one.LastSuccess.IsZero() {
-			last = display.Timestamp(one.LastSuccess)
-		}
-		t.AddRow(one.Name, one.URL, display.Duration(time.Duration(one.BacklogSeconds)*time.Second), display.Count(int64(one.Backlog)), last, display.OrDash(one.LastError))
+		t.AddRow(one.Name, one.URL, display.Duration(time.Duration(one.BacklogSeconds)*time.Second), display.Count(int64(one.Backlog)),
+			display.OptionalTimestamp(one.LastSuccess), display.OrDash(one.LastError))
 	}
-	if err := t.Write(s.Out); err != nil {
-		return err
-	}
-	t, left := display.NewTable("BUCKET", ">EXISTING VERSIONS", ">QUEUED"), 0
+	t.Print(s.Out)
+	t = display.NewTable("BUCKET", ">EXISTING VERSIONS", ">QUEUED")
 	for _, b := range r.Existing {
 		if b.Ended.IsZero() {
-			left++
 			t.AddRow(b.Bucket, display.Count(b.Total), display.Count(b.Enqueued))
 		}
 	}
-	if left > 0 {
+	if len(t.Rows) > 0 {
 		fmt.Fprintln(s.Out)
-		if err := t.Write(s.Out); err != nil {
-			return err
-		}
+		t.Print(s.Out)
 	}
-	if len(r.Versions) == 0 {
-		return nil
+	if len(r.Versions) > 0 {
+		printVersionCounts(s, r.Versions)
 	}
-	return printVersionCounts(s, r.Versions)
 }

@@ -3,7 +3,6 @@ package exchangecmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -85,10 +84,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	cmdline.PathVar(flags, &files.ca, "target-ca", "", "PEM `file` with the target's CA certificates (default: the system CAs)")
 	cmdline.PathVar(flags, &files.cert, "target-client-cert", "", "PEM `file` with the client certificate for the target")
 	cmdline.PathVar(flags, &files.key, "target-client-key", "", "PEM `file` with the client certificate's private key, mode 0600")
-	for _, name := range []string{"kind", "url"} {
-		_ = cmd.MarkFlagRequired(name)
-	}
-	return cmd
+	return cmdline.RequireFlags(cmd, "kind", "url")
 }
 
 // addTarget adds a target with the secrets in files, and prints a message about it.
@@ -165,12 +161,12 @@ func newTargetListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListTargets, admin.None{}, func(w io.Writer, all []targets.Status) error {
+			return session.Show(ctx, s, admin.ListTargets, admin.None{}, func(w *display.Screen, all []targets.Status) {
 				if len(all) == 0 {
-					_, err := fmt.Fprintln(w, "No targets. To add one, run: holdfast admin target add --help")
-					return err
+					fmt.Fprintln(w, "No targets. To add one, run: holdfast admin target add --help")
+					return
 				}
-				return targetTable(all).Write(w)
+				targetTable(all).Print(w)
 			})
 		}),
 	}
@@ -211,14 +207,12 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 			t := display.NewTable("NAME", "LAST DELIVERY", ">WAITING", ">BEHIND", ">DROPPED", "LAST ERROR")
 			for i := range all {
 				one := &all[i]
-				last, behind := "-", "-"
-				if !one.LastSuccess.IsZero() {
-					last = display.Timestamp(one.LastSuccess)
-				}
+				behind := "-"
 				if one.Backlog > 0 {
 					behind = display.Duration(time.Duration(one.BacklogSeconds) * time.Second)
 				}
-				t.AddRow(one.Name, last, display.Count(int64(one.Backlog)), behind, display.Count(int64(one.Dropped)), display.OrDash(one.LastError))
+				t.AddRow(one.Name, display.OptionalTimestamp(one.LastSuccess),
+					display.Count(int64(one.Backlog)), behind, display.Count(int64(one.Dropped)), display.OrDash(one.LastError))
 			}
 			if err := t.Write(s.Out); err != nil || name == "" || len(all[0].Buckets) == 0 {
 				return err

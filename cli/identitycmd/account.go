@@ -3,7 +3,6 @@ package identitycmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -34,7 +33,7 @@ func newAccountListCmd(cli *session.CLI) *cobra.Command {
 		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
 		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListAccounts, admin.None{}, func(w io.Writer, all admin.AccountList) error {
+			return session.Show(ctx, s, admin.ListAccounts, admin.None{}, func(w *display.Screen, all admin.AccountList) {
 				t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
 				for _, a := range all.Accounts {
 					created := "-"
@@ -43,7 +42,7 @@ func newAccountListCmd(cli *session.CLI) *cobra.Command {
 					}
 					t.AddRow(a.Name, a.ID, display.OrDash(a.Email), created, formatAccountState(a))
 				}
-				return t.Write(w)
+				t.Print(w)
 			})
 		}),
 	}

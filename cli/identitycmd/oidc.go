@@ -112,11 +112,7 @@ func printTokenTest(s *session.Session, result *admin.TokenTest) error {
 			fmt.Fprintf(&denied, "    %s\n", display.Printable(r.Reason))
 		}
 	}
-	if s.JSON {
-		if err := s.PrintJSON(result); err != nil {
-			return err
-		}
-	} else {
+	err := s.Print(result, func() {
 		fmt.Fprintf(s.Out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", result.Issuer, strconv.Quote(result.Subject), formatQuotedList(result.Audience), display.Timestamp(result.Expires))
 		if len(result.Policies) > 0 {
 			fmt.Fprintf(s.Out, "policies  %s, listed by the token\n", display.Printable(strings.Join(result.Policies, ", ")))
@@ -129,11 +125,11 @@ func printTokenTest(s *session.Session, result *admin.TokenTest) error {
 		if len(result.Roles) == 0 && !usable {
 			fmt.Fprintln(s.Out, "\nNo role trusts this provider.")
 		}
-	}
-	if !usable {
+	})
+	if err == nil && !usable {
 		return cmdline.ExitStatus(1)
 	}
-	return nil
+	return err
 }
 
 // formatQuotedList quotes values and joins them with "or". Quoting is needed because token claims

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -67,9 +66,8 @@ func encodeConditionKeys(pairs []string) (string, error) {
 	return string(text), err
 }
 
-func printSimulation(w io.Writer, r *admin.SimulationResult) error {
-	var b strings.Builder
-	line := func(label, text string) { fmt.Fprintf(&b, "%-10s %s\n", label, display.Printable(text)) }
+func printSimulation(w *display.Screen, r *admin.SimulationResult) {
+	line := func(label, text string) { fmt.Fprintf(w, "%-10s %s\n", label, display.Printable(text)) }
 	decision := "denied"
 	if r.Allowed {
 		decision = "allowed"
@@ -95,8 +93,6 @@ func printSimulation(w io.Writer, r *admin.SimulationResult) error {
 	for _, note := range r.Notes {
 		line("note", note)
 	}
-	_, err := fmt.Fprint(w, b.String())
-	return err
 }
 
 func describePolicyOrigin(st *admin.Statement) string {

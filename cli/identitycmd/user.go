@@ -47,10 +47,7 @@ func newIAMListCmd(cli *session.CLI, use, short, long, example, action string, p
 			if err != nil {
 				return err
 			}
-			if s.JSON {
-				return s.PrintJSON(append([]session.IAMFields{}, members...))
-			}
-			return iamTable(members, columns).Write(s.Out)
+			return s.Print(append([]session.IAMFields{}, members...), func() { iamTable(members, columns).Print(s.Out) })
 		}),
 	}
 }

@@ -75,10 +75,7 @@ func newUserShowCmd(cli *session.CLI) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if s.JSON {
-				return s.PrintJSON(u)
-			}
-			return printUser(s, u)
+			return s.Print(u, func() { printUser(s, u) })
 		}),
 	}
 }
@@ -121,7 +118,7 @@ func countActiveKeys(keys []session.IAMFields) (n int) {
 	return n
 }
 
-func printUser(s *session.Session, u *userDetails) error {
+func printUser(s *session.Session, u *userDetails) {
 	state := "enabled"
 	switch {
 	case len(u.Keys) == 0:
@@ -133,13 +130,12 @@ func printUser(s *session.Session, u *userDetails) error {
 	for _, g := range u.Groups {
 		groups = append(groups, fmt.Sprintf("%s (%s)", g.Name, cmp.Or(g.formatNames(), "no policies")))
 	}
-	_, err := fmt.Fprintf(s.Out, "name      %s\narn       %s\ncreated   %s\nstate     %s\npolicies  %s\ngroups    %s\n",
+	fmt.Fprintf(s.Out, "name      %s\narn       %s\ncreated   %s\nstate     %s\npolicies  %s\ngroups    %s\n",
 		u.Name, u.ARN, u.Created, state, display.OrDash(u.formatNames()), display.OrDash(strings.Join(groups, ", ")))
-	if err != nil || len(u.Keys) == 0 {
-		return err
+	if len(u.Keys) > 0 {
+		fmt.Fprintln(s.Out)
+		iamTable(u.Keys, accessKeyColumns).Print(s.Out)
 	}
-	fmt.Fprintln(s.Out)
-	return iamTable(u.Keys, accessKeyColumns).Write(s.Out)
 }
 
 func newUserDisableCmd(cli *session.CLI) *cobra.Command {

@@ -132,9 +132,7 @@ func (s *keySession) printAllBuckets(a *accountKeyUsage, withKey bool, file stri
 			t.AddRow(display.Printable(b.Bucket), row.Name, row.State, display.Count(row.Versions), display.Bytes(row.Bytes), display.Count(row.Uploads))
 		}
 	}
-	if err := t.Write(s.out); err != nil {
-		return err
-	}
+	t.Print(s.out)
 	switch {
 	case !withKey:
 		fmt.Fprintln(s.out, "Before you destroy a key, check it with: holdfast key usage --all-buckets --file FILE")

@@ -1,6 +1,7 @@
 package keycmd
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"encoding/json"
@@ -80,7 +81,7 @@ func withKeySession(cmd *cobra.Command, run func(ctx context.Context, s *keySess
 		}
 		defer s.close()
 		s.out, s.errs = display.NewScreen(cmd.OutOrStdout()), display.NewScreen(cmd.ErrOrStderr())
-		return run(cmd.Context(), s)
+		return cmp.Or(run(cmd.Context(), s), s.out.Err())
 	}
 	return cmd
 }

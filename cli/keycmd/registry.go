@@ -17,10 +17,24 @@ import (
 	"holdfast/cli/local"
 )
 
-const keyNameUsage = "`name` of the key, such as backup-2027 (required)"
+// withKeyName is like withKeySession for a command that requires --name. It passes the validated
+// name to run.
+func withKeyName(cmd *cobra.Command, run func(ctx context.Context, s *keySession, name string) error) *cobra.Command {
+	flag := cmd.Flags().String("name", "", "`name` of the key, such as backup-2027 (required)")
+	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
+		name := strings.TrimSpace(*flag)
+		if name == "" {
+			return errors.New("--name is required: specify the name of the key, such as backup-2027")
+		}
+		if err := customerkey.CheckName(name); err != nil {
+			return fmt.Errorf("--name: %w", err)
+		}
+		return run(ctx, s, name)
+	})
+}
 
 func newKeyRegisterCmd() *cobra.Command {
-	var name, file string
+	var file string
 	cmd := &cobra.Command{
 		Use:   "register s3://BUCKET --name NAME --file FILE",
 		Short: "Register an SSE-C key with a bucket",
@@ -34,13 +48,8 @@ s3:ManageCustomerKeys.
 ` + local.KeyFileHelp,
 		Example: "  holdfast key register s3://vault --name backup-2027 --file my.key",
 	}
-	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
 	cmdline.PathVar(cmd.Flags(), &file, "file", "", "key `file` (required)")
-	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		name, err := parseKeyNameFlag(name)
-		if err != nil {
-			return err
-		}
+	return withKeyName(cmd, func(ctx context.Context, s *keySession, name string) error {
 		key, err := s.loadKey("file", file)
 		if err != nil {
 			return err
@@ -57,7 +66,6 @@ s3:ManageCustomerKeys.
 }
 
 func newKeyRetireCmd() *cobra.Command {
-	var name string
 	cmd := &cobra.Command{
 		Use:   "retire s3://BUCKET --name NAME",
 		Short: "Stop writes with a registered key",
@@ -66,18 +74,12 @@ write to the bucket. Only the root user can undo this. It requires the permissio
 s3:ManageCustomerKeys.`,
 		Example: "  holdfast key retire s3://vault --name backup-2026",
 	}
-	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
-	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		name, err := parseKeyNameFlag(name)
-		if err != nil {
-			return err
-		}
+	return withKeyName(cmd, func(ctx context.Context, s *keySession, name string) error {
 		return s.changeKeys(ctx, url.Values{"retire-customer-key": {name}}, nil, "Retired "+name+". It still opens its versions until you rotate them.")
 	})
 }
 
 func newKeyReactivateCmd() *cobra.Command {
-	var name string
 	cmd := &cobra.Command{
 		Use:   "reactivate s3://BUCKET --name NAME",
 		Short: "Allow writes with a retired key again",
@@ -85,18 +87,12 @@ func newKeyReactivateCmd() *cobra.Command {
 Only the root user of the bucket's account can run this command.`,
 		Example: "  holdfast key reactivate s3://vault --name backup-2026",
 	}
-	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
-	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		name, err := parseKeyNameFlag(name)
-		if err != nil {
-			return err
-		}
+	return withKeyName(cmd, func(ctx context.Context, s *keySession, name string) error {
 		return s.changeKeys(ctx, url.Values{"reactivate-customer-key": {name}}, nil, "Reactivated "+name+".")
 	})
 }
 
 func newKeyRemoveCmd() *cobra.Command {
-	var name string
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove s3://BUCKET --name NAME",
@@ -109,13 +105,8 @@ A removed key is an unregistered key: the bucket accepts it unless "holdfast key
 the root user of the bucket's account can run this command.`,
 		Example: "  holdfast key remove s3://vault --name backup-2026",
 	}
-	cmd.Flags().StringVar(&name, "name", "", keyNameUsage)
 	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "remove the key even if the bucket then accepts it for writes again")
-	return withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		name, err := parseKeyNameFlag(name)
-		if err != nil {
-			return err
-		}
+	return withKeyName(cmd, func(ctx context.Context, s *keySession, name string) error {
 		var list customerkey.List
 		body, err := s.store.PostSlow(ctx, s.bucket, "", url.Values{"remove-customer-key": {name}, "force": {strconv.FormatBool(force)}}, nil)
 		if err := s.decodeResponse(body, err, &list); err != nil {
@@ -163,16 +154,6 @@ func (s *keySession) isRegistered(ctx context.Context, name string) bool {
 	return s.call(ctx, http.MethodGet, url.Values{"customer-keys": {""}}, nil, &list) == nil && list.Find(name) != nil
 }
 
-func parseKeyNameFlag(name string) (string, error) {
-	if name = strings.TrimSpace(name); name == "" {
-		return "", errors.New("--name is required: specify the name of the key, such as backup-2027")
-	}
-	if err := customerkey.CheckName(name); err != nil {
-		return "", fmt.Errorf("--name: %w", err)
-	}
-	return name, nil
-}
-
 func (s *keySession) changeKeys(ctx context.Context, query url.Values, header http.Header, heading string) error {
 	var list customerkey.List
 	if err := s.call(ctx, http.MethodPost, query, header, &list); err != nil {
@@ -194,15 +175,9 @@ func (s *keySession) printKeyList(list *customerkey.List, heading string) error 
 	}
 	t := display.NewTable("KEY", "REGISTERED", "RETIRED")
 	for _, k := range list.Keys {
-		retired := "-"
-		if k.IsRetired() {
-			retired = display.Timestamp(k.Retired)
-		}
-		t.AddRow(k.Name, display.Timestamp(k.Registered), retired)
+		t.AddRow(k.Name, display.Timestamp(k.Registered), display.OptionalTimestamp(k.Retired))
 	}
-	if err := t.Write(s.out); err != nil {
-		return err
-	}
+	t.Print(s.out)
 	state := "%s also accepts keys that are not registered. To reject them, run: holdfast key enforce %[1]s\n"
 	if list.Enforced {
 		state = "%s accepts only registered keys.\n"

@@ -295,9 +295,7 @@ func (r *rotation) printReport() error {
 	if report.NotSSEC > 0 {
 		t.AddRow("not SSE-C", display.Count(report.NotSSEC))
 	}
-	if err := t.Write(r.out); err != nil {
-		return err
-	}
+	t.Print(r.out)
 	display.PrintList(r.out, "Refused:", formatRotationProblems(report.Problems, report.Refused, "other version"))
 	display.PrintList(r.out, "Incomplete uploads that use the old key (complete or abort them, and run the command again):",
 		formatRotationProblems(report.Uploads, report.UploadCount, "other upload"))

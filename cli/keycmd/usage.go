@@ -208,9 +208,7 @@ func (s *keySession) printKeyUsage(report *KeyUsageReport, file string) error {
 	for _, row := range report.rows() {
 		t.AddRow(row.Name, row.State, display.Count(row.Versions), display.Bytes(row.Bytes), display.Count(row.Uploads))
 	}
-	if err := t.Write(s.out); err != nil {
-		return err
-	}
+	t.Print(s.out)
 	if report.File != nil {
 		s.printKeyFileUsage(report.File, display.Printable(file))
 		return nil

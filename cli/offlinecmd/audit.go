@@ -82,16 +82,13 @@ func findAuditFiles(args []string) (files []string, err error) {
 			files = append(files, path)
 			continue
 		}
-		matches, err := filepath.Glob(filepath.Join(path, "audit-*.log"))
-		if err != nil {
-			return nil, err
-		}
-		for _, dir := range []string{audit.ArchiveDir, audit.SessionDir} {
-			archived, err := filepath.Glob(filepath.Join(path, dir, "audit-*.log"))
+		var matches []string
+		for _, dir := range []string{"", audit.ArchiveDir, audit.SessionDir} {
+			found, err := filepath.Glob(filepath.Join(path, dir, "audit-*.log"))
 			if err != nil {
 				return nil, err
 			}
-			matches = append(matches, archived...)
+			matches = append(matches, found...)
 		}
 		if len(matches) == 0 {
 			return nil, fmt.Errorf("no audit log files found in %s", path)

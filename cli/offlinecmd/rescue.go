@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -158,8 +157,8 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *display.
 	if err != nil {
 		return nil, err
 	}
-	lastShown := time.Now()
-	cfg.Progress = func(p rescue.Progress) { showRescueProgress(screen, p, &lastShown) }
+	shown := display.NewThrottledProgress(screen, false)
+	cfg.Progress = func(p rescue.Progress) { shown.Show(func() string { return formatRescueProgress(p) }) }
 	fmt.Fprintln(screen, "Reading metadata. This can take a while if there are many objects.")
 	var report *rescue.Report
 	if len(drives) == 1 && rescue.IsRescueDir(drives[0]) {
@@ -170,9 +169,7 @@ func (r *rescueFlags) run(ctx context.Context, drives []string, screen *display.
 	} else {
 		report, err = rescue.Run(ctx, cfg)
 	}
-	if screen.Terminal {
-		screen.ReplaceLine("")
-	}
+	shown.Finish()
 	return report, errors.Join(err, closeTarget())
 }
 

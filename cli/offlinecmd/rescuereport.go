@@ -3,30 +3,19 @@ package offlinecmd
 import (
 	"encoding/json"
 	"fmt"
-	"io"
 	"slices"
-	"time"
 
 	"holdfast/cli/display"
 	"holdfast/rescue"
 )
 
-func showRescueProgress(out *display.Screen, progress rescue.Progress, lastShown *time.Time) {
-	if !out.Terminal && time.Since(*lastShown) < display.ProgressInterval {
-		return
-	}
-	*lastShown = time.Now()
+func formatRescueProgress(progress rescue.Progress) string {
 	left := "…"
 	if progress.Remaining > 0 {
 		left = display.Duration(progress.Remaining)
 	}
-	text := fmt.Sprintf("%s of %s versions, %s of %s, %s left", display.Count(progress.Done.Versions), display.Count(progress.Total.Versions),
+	return fmt.Sprintf("%s of %s versions, %s of %s, %s left", display.Count(progress.Done.Versions), display.Count(progress.Total.Versions),
 		display.Bytes(progress.Done.Bytes), display.Bytes(progress.Total.Bytes), left)
-	if out.Terminal {
-		out.ReplaceLine(text)
-	} else {
-		fmt.Fprintln(out, text)
-	}
 }
 
 // stateDescriptions returns each rescue state with its description, in display order.
@@ -49,7 +38,7 @@ const maxProblemsShown = 30
 
 // printReport prints the result of a rescue. The completed argument is false if the rescue ended
 // with an error.
-func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, completed bool) error {
+func (r *rescueFlags) printReport(w *display.Screen, report *rescue.Report, completed bool) error {
 	if r.json {
 		return json.NewEncoder(w).Encode(report)
 	}
@@ -59,9 +48,7 @@ func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, completed 
 			t.AddRow(s[0], display.Count(c.Versions), display.Bytes(c.Bytes), s[1])
 		}
 	}
-	if err := t.Write(w); err != nil {
-		return err
-	}
+	t.Print(w)
 	if report.PreviouslyRecovered.Versions > 0 {
 		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", display.Plural(report.PreviouslyRecovered.Versions, "version"))
 	}
@@ -109,5 +96,5 @@ func (r *rescueFlags) printReport(w io.Writer, report *rescue.Report, completed 
 	if completed && r.to == "" {
 		fmt.Fprintln(w, "\nNothing was written. To save the objects, use --to.")
 	}
-	return nil
+	return w.Err()
 }

@@ -39,7 +39,7 @@ func TestSettingsPrecedence(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if f.zone != "flag" || f.region != "from-env" || f.scheme != "2+2" || f.expect != 4 || f.reclaimAfter.Minutes() != 5 || !slices.Equal(f.data, []string{"/a", "/b"}) {
+	if f.zone != "flag" || f.base.Region != "from-env" || f.scheme != "2+2" || f.expect != 4 || f.base.ReclaimAfter.Minutes() != 5 || !slices.Equal(f.data, []string{"/a", "/b"}) {
 		t.Errorf("%+v", f)
 	}
 }
@@ -76,13 +76,13 @@ func TestInvalidConfigFileReportsLine(t *testing.T) {
 func TestConfigFileIgnoresNullValues(t *testing.T) {
 	for _, null := range []string{"null", "~", "", "Null", "# nothing"} {
 		f, err := parseServerFlags(t, "region: "+null+"\nexpect: "+null+"\ndata: "+null+"\ndomain: [a.test, ~]\n")
-		if err != nil || f.region != "us-east-1" || f.expect != 0 || len(f.data) > 0 || !slices.Equal(f.domains, []string{"a.test"}) {
-			t.Errorf("%q: region %q, expect %d, data %q, domains %q, %v", null, f.region, f.expect, f.data, f.domains, err)
+		if err != nil || f.base.Region != "us-east-1" || f.expect != 0 || len(f.data) > 0 || !slices.Equal(f.domains, []string{"a.test"}) {
+			t.Errorf("%q: region %q, expect %d, data %q, domains %q, %v", null, f.base.Region, f.expect, f.data, f.domains, err)
 		}
 	}
 	f, err := parseServerFlags(t, "\uFEFF---\r\nregion: &here 'null'\r\nzone: *here\r\n---\r\n# nothing\r\n")
-	if err != nil || f.region != "null" || f.zone != "null" {
-		t.Errorf("a region named null: %q, zone %q, %v", f.region, f.zone, err)
+	if err != nil || f.base.Region != "null" || f.zone != "null" {
+		t.Errorf("a region named null: %q, zone %q, %v", f.base.Region, f.zone, err)
 	}
 }
 

@@ -36,7 +36,7 @@ type devFlags struct {
 
 // NewDevCmd returns "holdfast dev". The server reports the given version.
 func NewDevCmd(version string) *cobra.Command {
-	f := devFlags{settings: settings{version: version}}
+	f := devFlags{settings: settings{base: server.Config{Version: version}}}
 	cmd := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a test server that needs no setup",
@@ -74,8 +74,8 @@ All drives are directories on the same disk, so the data is lost if that disk fa
 	flags := cmd.Flags()
 	flags.IntVar(&f.drives, "drives", defaultDevDrives, "`number` of drives; cannot be changed after the first start")
 	cmdline.PathVar(flags, &f.dir, "dir", local.DevDir, "`directory` for data, credentials and certificates")
-	addressVar(flags, &f.address, "address", "127.0.0.1:9000", "listen `address` for S3 clients, HTTPS and HTTP")
-	f.console = true // the console is on by default only for "holdfast dev"
+	addressVar(flags, &f.base.Address, "address", "127.0.0.1:9000", "listen `address` for S3 clients, HTTPS and HTTP")
+	f.base.Console = true // the console is on by default only for "holdfast dev"
 	f.bind(flags)
 	return cmd
 }

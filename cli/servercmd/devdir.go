@@ -48,7 +48,7 @@ func findSimilarDevDir(dir string) string {
 	matches, _ := filepath.Glob(filepath.Join(escapeGlob(filepath.Dir(dir)), "*", "drive1", "drive.json"))
 	for _, drive := range matches {
 		near := filepath.Dir(filepath.Dir(drive))
-		if a, b := stripDigits(filepath.Base(dir)), stripDigits(filepath.Base(near)); a != b && levenshtein(a, b) <= maxTypoDistance {
+		if a, b := stripDigits(filepath.Base(dir)), stripDigits(filepath.Base(near)); a != b && cmdline.EditDistance(a, b) <= maxTypoDistance {
 			return near
 		}
 	}
@@ -69,25 +69,4 @@ func stripDigits(name string) string {
 		}
 		return r
 	}, name)
-}
-
-// levenshtein returns the number of single-byte insertions, deletions and substitutions needed to
-// turn a into b.
-func levenshtein(a, b string) int {
-	row := make([]int, len(b)+1)
-	for i := range row {
-		row[i] = i
-	}
-	for i := range len(a) {
-		left := row[0]
-		row[0]++
-		for j := range len(b) {
-			change := left
-			if a[i] != b[j] {
-				change++
-			}
-			left, row[j+1] = row[j+1], min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

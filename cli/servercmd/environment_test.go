@@ -15,8 +15,8 @@ func TestEnvValuesAreUnquoted(t *testing.T) {
 	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "") // Docker Compose passes unset variables as empty
 	t.Setenv("HOLDFAST_LOG_LEVEL", " ")
 	f, err := parseServerFlags(t, "")
-	if err != nil || f.region != "eu-north-1" || !slices.Equal(f.data, []string{"/a", "/b"}) || !slices.Equal(f.domains, []string{"a.test"}) || f.drainTimeout.Seconds() != 20 || f.logLevel != "info" {
-		t.Errorf("%q %q %q %v %q, %v", f.region, f.data, f.domains, f.drainTimeout, f.logLevel, err)
+	if err != nil || f.base.Region != "eu-north-1" || !slices.Equal(f.data, []string{"/a", "/b"}) || !slices.Equal(f.domains, []string{"a.test"}) || f.base.DrainTimeout.Seconds() != 20 || f.logLevel != "info" {
+		t.Errorf("%q %q %q %v %q, %v", f.base.Region, f.data, f.domains, f.base.DrainTimeout, f.logLevel, err)
 	}
 	if err := os.MkdirAll(`"/a`, 0o700); err != nil { // as created by release 0.1.0
 		t.Fatal(err)

@@ -43,18 +43,18 @@ func TestFlagHelpMatchesPflag(t *testing.T) {
 func TestBoolFlagFormats(t *testing.T) {
 	for text, want := range map[string]bool{"yes": true, "On": true, "TRUE": true, "tRue": true, "y": true, " 1 ": true, "no": false, "off": false, "N": false, "0": false, "False": false} {
 		t.Setenv("HOLDFAST_BLOCK_SSE_C", text)
-		if f, err := parseServerFlags(t, ""); err != nil || f.blockSSEC != want {
-			t.Errorf("environment %q: %v, %v", text, f.blockSSEC, err)
+		if f, err := parseServerFlags(t, ""); err != nil || f.base.BlockSSEC != want {
+			t.Errorf("environment %q: %v, %v", text, f.base.BlockSSEC, err)
 		}
-		if f, err := parseServerFlags(t, "", "--presign-signature-v2="+text); err != nil || f.presignV2 != want {
-			t.Errorf("flag %q: %v, %v", text, f.presignV2, err)
+		if f, err := parseServerFlags(t, "", "--presign-signature-v2="+text); err != nil || f.base.PresignSignatureV2 != want {
+			t.Errorf("flag %q: %v, %v", text, f.base.PresignSignatureV2, err)
 		}
-		if f, err := parseServerFlags(t, "post-signature-v2: "+text+"\n"); err != nil || f.postV2 != want {
-			t.Errorf("file %q: %v, %v", text, f.postV2, err)
+		if f, err := parseServerFlags(t, "post-signature-v2: "+text+"\n"); err != nil || f.base.PostSignatureV2 != want {
+			t.Errorf("file %q: %v, %v", text, f.base.PostSignatureV2, err)
 		}
 	}
-	if f, err := parseServerFlags(t, "", "--post-signature-v2"); err != nil || !f.postV2 {
-		t.Errorf("a flag without a value: %v, %v", f.postV2, err)
+	if f, err := parseServerFlags(t, "", "--post-signature-v2"); err != nil || !f.base.PostSignatureV2 {
+		t.Errorf("a flag without a value: %v, %v", f.base.PostSignatureV2, err)
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		text := rapid.StringMatching(`[a-zA-Z0-9 ]{0,6}`).Draw(t, "text")

@@ -25,8 +25,6 @@ type serverFlags struct {
 	networkFlags
 	data, metadata  []string
 	diskTypes       []string
-	tlsCert, tlsKey string
-	certsDir        string
 	secretFile      string
 	credentialsFile string
 	secretsDir      string
@@ -35,7 +33,7 @@ type serverFlags struct {
 
 // NewServerCmd returns "holdfast server". The server reports the given version.
 func NewServerCmd(version string) *cobra.Command {
-	f := serverFlags{settings: settings{version: version}}
+	f := serverFlags{settings: settings{base: server.Config{Version: version}}}
 	cmd := &cobra.Command{
 		Use:   "server [DIR...]",
 		Short: "Run a storage server",
@@ -78,10 +76,10 @@ Durations: 30s, 15m, 12h, 7d.`,
 	flags.StringArrayVar(&f.data, cmdline.DataFlag, nil, "data `directory`, one per drive; repeatable")
 	flags.StringArrayVar(&f.metadata, metadataFlag, nil, "`directory` on an SSD that holds metadata and no object data, one per drive; repeatable")
 	flags.StringArrayVar(&f.diskTypes, diskTypeFlag, nil, "disk `type`, if detection fails, as on ZFS and virtual disks: hdd or ssd for all data drives, or DIR=hdd or DIR=ssd for one drive; repeatable")
-	addressVar(flags, &f.address, "address", ":9000", "listen `address` for S3 clients, HTTPS and HTTP")
-	cmdline.PathVar(flags, &f.tlsCert, "tls-cert", "", "PEM `file` with the server's certificate chain; reloaded when it changes")
-	cmdline.PathVar(flags, &f.tlsKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
-	cmdline.PathVar(flags, &f.certsDir, "certs-dir", "", "`directory` for generated certificates (default: certs next to the first --data directory, or under ~/.local/state/holdfast if that is not writable)")
+	addressVar(flags, &f.base.Address, "address", ":9000", "listen `address` for S3 clients, HTTPS and HTTP")
+	cmdline.PathVar(flags, &f.base.TLSCert, "tls-cert", "", "PEM `file` with the server's certificate chain; reloaded when it changes")
+	cmdline.PathVar(flags, &f.base.TLSKey, "tls-key", "", "PEM `file` with the private key of --tls-cert")
+	cmdline.PathVar(flags, &f.base.CertsDir, "certs-dir", "", "`directory` for generated certificates (default: certs next to the first --data directory, or under ~/.local/state/holdfast if that is not writable)")
 	cmdline.PathVar(flags, &f.secretFile, "cluster-secret-file", "", "`file` with the cluster secret, mode 0600")
 	cmdline.PathVar(flags, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
 	cmdline.PathVar(flags, &f.secretsDir, local.SecretsDirFlag, "", "`directory` with the files cluster.secret and credentials; each is used only if no other flag or variable sets it")
@@ -112,8 +110,7 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	errs := cmdline.ErrorList{err}
 	cfg.Network, err = f.networkConfig()
 	errs.Add(err)
-	cfg.TLSCert, cfg.TLSKey, cfg.CertsDir = f.tlsCert, f.tlsKey, f.certsDir
-	if (f.tlsCert == "") != (f.tlsKey == "") {
+	if (f.base.TLSCert == "") != (f.base.TLSKey == "") {
 		errs.Add(errors.New("--tls-cert and --tls-key must be set together"))
 	}
 	isCluster := len(cmdline.SplitHosts(f.join)) > 0 || f.expect > 0

@@ -52,8 +52,8 @@ func TestFlagsFromEnvironment(t *testing.T) {
 	if err := cmdline.ApplyEnv(flags); err != nil {
 		t.Fatal(err)
 	}
-	if strings.Join(f.data, "|") != "/a|/b" || f.logLevel != "debug" || f.region != "here" {
-		t.Errorf("data %q, level %q, region %q", f.data, f.logLevel, f.region)
+	if strings.Join(f.data, "|") != "/a|/b" || f.logLevel != "debug" || f.base.Region != "here" {
+		t.Errorf("data %q, level %q, region %q", f.data, f.logLevel, f.base.Region)
 	}
 	t.Setenv("HOLDFAST_DRAIN_TIMEOUT", "soon")
 	if err := cmdline.ApplyEnv(flags); err == nil || !strings.Contains(err.Error(), "HOLDFAST_DRAIN_TIMEOUT") {
@@ -121,7 +121,7 @@ func TestDevPersistsDriveCount(t *testing.T) {
 	t.Setenv(secret.EnvUser, "") // the README tells users to export these
 	t.Setenv(secret.EnvPassword, "")
 	dir := t.TempDir()
-	f := devFlags{dir: dir, drives: 4, settings: settings{logFormat: "text", logLevel: "error", drainTimeout: 1, reclaimAfter: 1}}
+	f := devFlags{dir: dir, drives: 4, settings: settings{logFormat: "text", logLevel: "error", base: server.Config{DrainTimeout: 1, ReclaimAfter: 1}}}
 	if cfg, _, err := f.config(true); err != nil || len(cfg.Data) != 4 {
 		t.Fatalf("%d drives, %v", len(cfg.Data), err)
 	}

@@ -24,35 +24,24 @@ import (
 
 // settings holds the raw values of the flags that "holdfast dev" and "holdfast server" share.
 type settings struct {
-	version         string // of the program
-	address         string
-	scheme          string
-	trustedProxies  []string
-	domains         []string
-	postV2          bool
-	presignV2       bool
-	blockSSEC       bool
-	vault           local.VaultFlags
-	oidc            oidcFlags
-	secretsOverHTTP bool
-	region          string
-	logFormat       string
-	logLevel        string
-	reclaimAfter    time.Duration
-	scrubInterval   time.Duration
-	metadataBackup  bool
-	lifecycle       lifecycleFlags
-	audit           auditFlags
-	shutdownDelay   time.Duration
-	drainTimeout    time.Duration
-	memoryLimit     string
-	metricsToken    string
-	ownership       string
-	bootstrap       string
-	buckets         []string
-	console         bool
-	configFile      string
-	warnings        []string // from local.EnvWarnings, logged once the logger exists
+	base           server.Config // receives the flags that need no conversion
+	scheme         string
+	trustedProxies []string
+	domains        []string
+	vault          local.VaultFlags
+	oidc           oidcFlags
+	logFormat      string
+	logLevel       string
+	metadataBackup bool
+	lifecycle      lifecycleFlags
+	audit          auditFlags
+	memoryLimit    string
+	metricsToken   string
+	ownership      string
+	bootstrap      string
+	buckets        []string
+	configFile     string
+	warnings       []string // from local.EnvWarnings, logged once the logger exists
 }
 
 // configFlag is the name of the flag that specifies the configuration file.
@@ -62,29 +51,29 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	cmdline.PathVar(f, &s.configFile, configFlag, "", "YAML `file` with settings that have the same names as the flags; flags and environment variables override it")
 	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object in a new cluster, for example 4+2; to change them later, run \"holdfast admin scheme set\" (default: depends on the number of drives)")
 	f.StringArrayVar(&s.trustedProxies, "trusted-proxy", nil, "`network` (CIDR) or address of a reverse proxy whose X-Forwarded-Proto header is trusted; repeatable")
-	cmdline.BoolVar(f, &s.secretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
+	cmdline.BoolVar(f, &s.base.SecretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")
-	cmdline.BoolVar(f, &s.postV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")
-	cmdline.BoolVar(f, &s.presignV2, "presign-signature-v2", true, "accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
-	f.StringVar(&s.region, "region", local.DefaultRegion, "region that clients use to sign requests")
+	cmdline.BoolVar(f, &s.base.PostSignatureV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")
+	cmdline.BoolVar(f, &s.base.PresignSignatureV2, "presign-signature-v2", true, "accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
+	f.StringVar(&s.base.Region, "region", local.DefaultRegion, "region that clients use to sign requests")
 	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced), "object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
-	cmdline.BoolVar(f, &s.blockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
+	cmdline.BoolVar(f, &s.base.BlockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
 	f.StringArrayVar(&s.buckets, "buckets", nil, "`bucket` to create at startup if it does not exist; repeatable")
 	cmdline.PathVar(f, &s.bootstrap, "bootstrap", "", "YAML `file` with buckets, users and policies to create or update at startup; nothing is deleted")
-	cmdline.BoolVar(f, &s.console, "console", s.console, "serve the web console at /-/console/")
+	cmdline.BoolVar(f, &s.base.Console, "console", s.base.Console, "serve the web console at /-/console/")
 	s.vault.Bind(f)
 	s.oidc.bind(f)
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
-	cmdline.DurationVar(f, &s.reclaimAfter, "reclaim-after", time.Minute, "minimum time that deleted data stays on the drives; data that is still being read stays longer")
-	cmdline.DurationVar(f, &s.scrubInterval, "scrub-interval", repair.DefaultScrubInterval, "interval between scrubs, which read and verify every shard; 0 disables them")
+	cmdline.DurationVar(f, &s.base.ReclaimAfter, "reclaim-after", time.Minute, "minimum time that deleted data stays on the drives; data that is still being read stays longer")
+	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", repair.DefaultScrubInterval, "interval between scrubs, which read and verify every shard; 0 disables them")
 	cmdline.BoolVar(f, &s.metadataBackup, "metadata-backup", true, "back up the metadata to the data drives once a day; use the same value on all nodes")
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
-	cmdline.DurationVar(f, &s.shutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")
+	cmdline.DurationVar(f, &s.base.ShutdownDelay, "shutdown-delay", 0, "how long to keep serving after a stop signal, while /-/ready returns 503 so that load balancers can remove the node")
 	// The default is less than 30 seconds, because Kubernetes kills a process that takes longer
 	// than that to stop.
-	cmdline.DurationVar(f, &s.drainTimeout, "drain-timeout", 20*time.Second, "maximum time to wait for in-flight requests at shutdown")
+	cmdline.DurationVar(f, &s.base.DrainTimeout, "drain-timeout", 20*time.Second, "maximum time to wait for in-flight requests at shutdown")
 	f.StringVar(&s.memoryLimit, "memory-limit", "", "soft limit for the Go heap, at least 64MiB (default: GOMEMLIMIT if set; otherwise 512MiB, raised under load but kept below the cgroup limit)")
 	cmdline.PathVar(f, &s.metricsToken, "metrics-token-file", "", "`file` with the bearer token that all clients must send to /-/metrics (default: no token, and only local clients can read metrics)")
 }
@@ -109,11 +98,11 @@ func (s *settings) normalize() error {
 			s.ownership = string(o)
 		}
 	}
-	if s.region = strings.TrimSpace(s.region); s.region == "" {
-		s.region = local.DefaultRegion
+	if s.base.Region = strings.TrimSpace(s.base.Region); s.base.Region == "" {
+		s.base.Region = local.DefaultRegion
 	}
-	if strings.ContainsAny(s.region, "/,\"' ") { // not valid in a signature's credential scope
-		return fmt.Errorf("--region %s contains characters that are invalid in a request signature; use a name such as %s", s.region, local.DefaultRegion)
+	if strings.ContainsAny(s.base.Region, "/,\"' ") { // not valid in a signature's credential scope
+		return fmt.Errorf("--region %s contains characters that are invalid in a request signature; use a name such as %s", s.base.Region, local.DefaultRegion)
 	}
 	return nil
 }
@@ -138,11 +127,8 @@ const minMetricsTokenLen = 16
 // share. The error joins all problems that were found.
 func (s *settings) baseConfig() (cfg server.Config, err error) {
 	errs := cmdline.ErrorList{s.normalize()}
-	cfg = server.Config{
-		Version: s.version,
-		Address: s.address, Region: s.region, ReclaimAfter: s.reclaimAfter, ScrubInterval: s.scrubInterval,
-		ShutdownDelay: s.shutdownDelay, DrainTimeout: s.drainTimeout, Console: s.console, NoMetadataBackup: !s.metadataBackup,
-	}
+	cfg = s.base
+	cfg.NoMetadataBackup = !s.metadataBackup
 	if cfg.Logger, err = newLogger(os.Stderr, isJournalStream(os.Stderr, os.Getenv(envJournal)), s.logFormat, s.logLevel); err != nil {
 		errs.Add(err)
 		cfg.Logger = slog.New(slog.DiscardHandler)
@@ -167,17 +153,15 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	cfg.SignIn, err = s.oidc.config()
 	errs.Add(err)
 	cfg.OIDCCAFile = s.oidc.ca
-	cfg.PostSignatureV2, cfg.PresignSignatureV2, cfg.BlockSSEC = s.postV2, s.presignV2, s.blockSSEC
-	cfg.SecretsOverHTTP = s.secretsOverHTTP
 	cfg.TrustedProxies, err = parseTrustedProxies(s.trustedProxies)
 	errs.Add(err)
-	if s.reclaimAfter <= 0 {
+	if s.base.ReclaimAfter <= 0 {
 		errs.Add(errors.New("--reclaim-after must be positive"))
 	}
-	if s.drainTimeout <= 0 {
+	if s.base.DrainTimeout <= 0 {
 		errs.Add(errors.New("--drain-timeout must be positive"))
 	}
-	if s.scrubInterval == 0 {
+	if s.base.ScrubInterval == 0 {
 		cfg.ScrubInterval = -1
 	}
 	cfg.LifecycleInterval, cfg.LifecycleDay, err = s.lifecycle.intervals()

@@ -236,17 +236,14 @@ func (c *Client) send(endpoint *url.URL, r *http.Request) (status int, body []by
 
 // explainConnectionError converts a transport error into an error that suggests a fix.
 func explainConnectionError(endpoint *url.URL, err error) error {
-	var unknown x509.UnknownAuthorityError
-	var name x509.HostnameError
 	var invalid x509.CertificateInvalidError
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		err = u.Err
 	}
 	switch {
-	case errors.As(err, &unknown):
+	case errors.As(err, new(x509.UnknownAuthorityError)):
 		return fmt.Errorf("the certificate of %s is not trusted (set --ca to the cluster's ca.pem): %w", endpoint, err)
-	case errors.As(err, &name):
+	case errors.As(err, new(x509.HostnameError)):
 		return fmt.Errorf("the certificate of %s does not match the host name (use a name from the certificate in --endpoint): %w", endpoint, err)
 	case errors.As(err, &invalid) && invalid.Reason == x509.Expired:
 		return fmt.Errorf("the certificate of %s has expired or is not yet valid (renew it, or check the client and server clocks): %w", endpoint, err)

@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"time"
 
@@ -61,7 +60,8 @@ type Session struct {
 	Version string // of this program
 }
 
-// WithSession returns a cobra RunE function that sets up a session and calls fn with it.
+// WithSession returns a cobra RunE function that sets up a session and calls fn with it. The command
+// fails if a write to the session's output has failed.
 func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		// Read only the shared flags from the environment. Flags such as --force must be given on
@@ -87,7 +87,7 @@ func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []stri
 		}
 		defer client.close()
 		s := &Session{CLI: cli, Client: client, Out: display.NewScreen(cmd.OutOrStdout()), Prompt: display.NewPrompter(cmd), Version: cmd.Root().Version}
-		err = fn(cmd.Context(), s, args)
+		err = cmp.Or(fn(cmd.Context(), s, args), s.Out.Err())
 		var apiErr *APIError
 		if cli.JSON && errors.As(err, &apiErr) { // Scripts read the error code from stdout.
 			if printErr := s.PrintJSON(apiErr); printErr != nil {
@@ -102,39 +102,33 @@ func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []stri
 func (s *Session) PrintJSON(v any) error { return json.NewEncoder(s.Out).Encode(v) }
 
 // Print prints result as JSON if --json is set, and otherwise calls printText.
-func (s *Session) Print(result any, printText func() error) error {
+func (s *Session) Print(result any, printText func()) error {
 	if s.JSON {
 		return s.PrintJSON(result)
 	}
-	return printText()
+	printText()
+	return s.Out.Err()
 }
 
 // PrintResult prints the formatted message, or prints result as JSON if --json is set.
 func (s *Session) PrintResult(result any, format string, args ...any) error {
-	if s.JSON {
-		return s.PrintJSON(result)
-	}
-	_, err := fmt.Fprintf(s.Out, format+"\n", args...)
-	return err
+	return s.Print(result, func() { fmt.Fprintf(s.Out, format+"\n", args...) })
 }
 
 // Show calls an endpoint and prints the response with print, or as JSON if --json is set.
 func Show[Request, Response any](
-	ctx context.Context, s *Session, e admin.Endpoint[Request, Response], request Request, print func(io.Writer, Response) error,
+	ctx context.Context, s *Session, e admin.Endpoint[Request, Response], request Request, print func(*display.Screen, Response),
 ) error {
 	response, err := e.Call(ctx, s.Client, request)
 	if err != nil {
 		return err
 	}
-	return s.Print(&response, func() error { return print(s.Out, response) })
+	return s.Print(&response, func() { print(s.Out, response) })
 }
 
 // Report is like Show for a response that is described by a message.
 func Report[Request, Response any](
 	ctx context.Context, s *Session, e admin.Endpoint[Request, Response], request Request, message func(Response) string,
 ) error {
-	return Show(ctx, s, e, request, func(w io.Writer, response Response) error {
-		_, err := fmt.Fprintln(w, message(response))
-		return err
-	})
+	return Show(ctx, s, e, request, func(w *display.Screen, response Response) { fmt.Fprintln(w, message(response)) })
 }

@@ -70,9 +70,11 @@ type ProgressLine struct {
 // NewProgressLine returns an empty progress line on the session's output.
 func (s *Session) NewProgressLine() *ProgressLine { return &ProgressLine{s: s} }
 
-// Show replaces the text of the line.
+// Show replaces the text of the line. It displays nothing if --json is set.
 func (p *ProgressLine) Show(text string) {
 	switch {
+	case p.s.JSON:
+		return
 	case p.s.Out.Terminal:
 		p.s.Out.ReplaceLine(text)
 	case text != p.last:
@@ -91,9 +93,7 @@ func (p *ProgressLine) Finish() {
 // ShowElapsed displays text until stop is called. On a terminal, it appends the elapsed time. It
 // displays nothing if --json is set.
 func (p *ProgressLine) ShowElapsed(text string) (stop func()) {
-	if !p.s.JSON {
-		p.Show(text)
-	}
+	p.Show(text)
 	if p.s.JSON || !p.s.Out.Terminal {
 		return func() {}
 	}

@@ -7,6 +7,7 @@ import (
 	"encoding/pem"
 	"flag"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -624,4 +625,16 @@ func (f *fakeCluster) RemoveDriveWithDataLoss(context.Context, string, string) (
 
 func (f *fakeCluster) RemoveNodeWithDataLoss(context.Context, string, string) (operations.Change, error) {
 	return operations.Change{}, nil
+}
+
+func TestAdminCommandFailsIfOutputCannotBeWritten(t *testing.T) {
+	startFakeAdminServer(t, &fakeCluster{})
+	closed, out := io.Pipe()
+	closed.Close()
+	for _, args := range [][]string{{"admin", "rebalance", "pause"}, {"admin", "scrub", "start"}} {
+		var errs bytes.Buffer
+		if code := run(t.Context(), args, out, &errs); code != 1 || !strings.Contains(errs.String(), io.ErrClosedPipe.Error()) {
+			t.Errorf("%v: exit status %d, %s", args, code, &errs)
+		}
+	}
 }

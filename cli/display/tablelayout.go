@@ -25,18 +25,19 @@ const (
 	overflowIndent = "    "
 )
 
-// terminalTable lays out a table for a terminal. Nothing is truncated, and words are never split,
+// tableLayout lays out a table in a given width. Nothing is truncated, and words are never split,
 // because users copy IDs and paths from tables. Long cells are wrapped at spaces. If the columns
 // still do not fit, the last ones move to indented lines below each row.
-type terminalTable struct {
-	head  []string
-	right []bool     // whether each column is right-aligned
-	rows  [][]string // escaped with Printable
-	width int        // of the terminal, in columns
-	color bool
+type tableLayout struct {
+	head    []string
+	right   []bool     // whether each column is right-aligned
+	rows    [][]string // escaped with Printable
+	width   int        // of the terminal, in columns
+	color   bool
+	measure func(string) int // returns the width of a text
 }
 
-func (t *terminalTable) render() string {
+func (t *tableLayout) render() string {
 	widths := t.columnWidths()
 	var b strings.Builder
 	t.writeRow(&b, t.head, widths, func(string, string) style { return styleBold })
@@ -48,13 +49,13 @@ func (t *terminalTable) render() string {
 }
 
 // columnWidths returns the widths of the leading columns that fit. There is always at least one.
-func (t *terminalTable) columnWidths() []int {
+func (t *tableLayout) columnWidths() []int {
 	narrowest, widest := make([]int, len(t.head)), make([]int, len(t.head))
 	for _, row := range append([][]string{t.head}, t.rows...) {
 		for i, cell := range row {
-			widest[i] = max(widest[i], displayWidth(cell))
-			for _, line := range wrapWords(cell, minWrapWidth) {
-				narrowest[i] = max(narrowest[i], displayWidth(line))
+			widest[i] = max(widest[i], t.measure(cell))
+			for _, line := range t.wrapWords(cell, minWrapWidth) {
+				narrowest[i] = max(narrowest[i], t.measure(line))
 			}
 		}
 	}
@@ -74,10 +75,10 @@ func (t *terminalTable) columnWidths() []int {
 	return widths
 }
 
-func (t *terminalTable) writeRow(b *strings.Builder, row []string, widths []int, styleOf func(header, cell string) style) {
+func (t *tableLayout) writeRow(b *strings.Builder, row []string, widths []int, styleOf func(header, cell string) style) {
 	cells, height := make([][]string, min(len(widths), len(row))), 1
 	for i := range cells {
-		cells[i] = wrapWords(row[i], widths[i])
+		cells[i] = t.wrapWords(row[i], widths[i])
 		height = max(height, len(cells[i]))
 	}
 	for n := range height {
@@ -87,7 +88,7 @@ func (t *terminalTable) writeRow(b *strings.Builder, row []string, widths []int,
 			if n < len(lines) {
 				text = lines[n]
 			}
-			pad := strings.Repeat(" ", max(0, widths[i]-displayWidth(text)))
+			pad := strings.Repeat(" ", max(0, widths[i]-t.measure(text)))
 			if text = t.paint(text, styleOf(t.head[i], row[i])); t.right[i] {
 				parts[i] = pad + text
 			} else {
@@ -99,7 +100,7 @@ func (t *terminalTable) writeRow(b *strings.Builder, row []string, widths []int,
 }
 
 // writeOverflow writes the cells from column first onward as "HEADER: value". It skips empty cells.
-func (t *terminalTable) writeOverflow(b *strings.Builder, row []string, first int) {
+func (t *tableLayout) writeOverflow(b *strings.Builder, row []string, first int) {
 	room := t.width - len(overflowIndent)
 	var lines []string
 	used := room // width of the last line
@@ -111,8 +112,8 @@ func (t *terminalTable) writeOverflow(b *strings.Builder, row []string, first in
 		if t.head[i] != "" {
 			text = t.head[i] + ": " + text
 		}
-		for n, part := range wrapWords(text, room) {
-			painted, width := t.paint(part, cellStyle(t.head[i], row[i])), displayWidth(part)
+		for n, part := range t.wrapWords(text, room) {
+			painted, width := t.paint(part, cellStyle(t.head[i], row[i])), t.measure(part)
 			if used += len(columnGap) + width; n == 0 && used <= room {
 				lines[len(lines)-1] += columnGap + painted
 			} else {
@@ -125,7 +126,7 @@ func (t *terminalTable) writeOverflow(b *strings.Builder, row []string, first in
 	}
 }
 
-func (t *terminalTable) paint(text string, s style) string {
+func (t *tableLayout) paint(text string, s style) string {
 	if !t.color || s == "" || text == "" {
 		return text
 	}
@@ -155,13 +156,13 @@ func cellStyle(header, cell string) style {
 
 // wrapWords breaks text at spaces into lines of at most width columns. A longer word gets its own
 // line.
-func wrapWords(text string, width int) (lines []string) {
+func (t *tableLayout) wrapWords(text string, width int) (lines []string) {
 	used := 0
 	for word := range strings.SplitSeq(text, " ") {
-		if used += 1 + displayWidth(word); len(lines) > 0 && used <= width {
+		if used += 1 + t.measure(word); len(lines) > 0 && used <= width {
 			lines[len(lines)-1] += " " + word
 		} else {
-			lines, used = append(lines, word), displayWidth(word)
+			lines, used = append(lines, word), t.measure(word)
 		}
 	}
 	return lines
