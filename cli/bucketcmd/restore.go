@@ -64,9 +64,6 @@ restored, or if no object matches --prefix.`,
 		Example: `  holdfast admin bucket restore photos --to "2026-12-20 18:00" --dry-run
   holdfast admin bucket restore photos --to "2026-12-20 18:00"
   holdfast admin bucket restore photos --prefix 2026/ --to 2h --keep-new`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return restoreBucket(ctx, s, args[0], q, time.Now())
-		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&q.to, "to", "", "`time` to restore to (required)")
@@ -75,7 +72,9 @@ restored, or if no object matches --prefix.`,
 	cmdline.BoolVar(flags, &q.keepNew, "keep-new", false, "keep objects that did not exist at that time")
 	flags.StringSliceVar(&q.keys, "sse-c-key", nil, "`file` with a key for SSE-C objects: 32 bytes, raw or in base64, or the output of \"holdfast key new\"; mode 0600; repeatable")
 	flags.IntVar(&q.parallel, "parallel", 16, "`number` of objects to restore concurrently")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		return restoreBucket(ctx, s, args[0], q, time.Now())
+	})
 }
 
 func restoreBucket(ctx context.Context, s *session.Session, bucket string, flags *restoreFlags, now time.Time) error {

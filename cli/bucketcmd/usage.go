@@ -45,8 +45,6 @@ func (r *UsageRow) add(other *UsageRow) {
 }
 
 func newUsageCmd(cli *session.CLI) *cobra.Command {
-	var prefix string
-	var byAccount, byUser, asCSV bool
 	cmd := &cobra.Command{
 		Use:   "usage",
 		Short: "Show storage usage by bucket, account or user",
@@ -64,49 +62,48 @@ imported, or stored before version 0.3.0.`,
   holdfast admin usage --by-account
   holdfast admin usage --by-user --prefix backup-
   holdfast admin usage --csv > usage.csv`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			if asCSV && s.JSON {
-				return errors.New("use --csv or --json, not both")
-			}
-			if byUser && byAccount {
-				return errors.New("use --by-user or --by-account, not both")
-			}
-			if byUser {
-				return printUserUsage(ctx, s, prefix, asCSV)
-			}
-			rows, err := fetchUsageRows(ctx, s, prefix)
-			if err != nil {
-				return err
-			}
-			g, err := fetchGrowth(ctx, s, rows, prefix)
-			if err != nil {
-				return err
-			}
-			if byAccount {
-				rows = sumByAccount(rows)
-			}
-			slices.SortFunc(rows, func(a, b UsageRow) int {
-				return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.AccountID, b.AccountID))
-			})
-			switch {
-			case s.JSON:
-				return s.PrintJSON(struct {
-					Usage  []UsageRow   `json:"usage"`
-					Growth *UsageGrowth `json:"growth,omitempty"`
-				}{rows, g})
-			case asCSV:
-				return writeUsageCSV(s, rows, byAccount)
-			}
-			printUsageTable(s, rows, byAccount)
-			g.print(s.Out)
-			return nil
-		}),
 	}
-	cmd.Flags().StringVar(&prefix, "prefix", "", "only include buckets whose names have this `prefix`")
-	cmdline.BoolVar(cmd.Flags(), &byAccount, "by-account", false, "show totals per account")
-	cmdline.BoolVar(cmd.Flags(), &byUser, "by-user", false, "show totals per user")
-	cmdline.BoolVar(cmd.Flags(), &asCSV, "csv", false, "print CSV")
-	return cmd
+	prefix := cmd.Flags().String("prefix", "", "only include buckets whose names have this `prefix`")
+	byAccount := cmdline.Bool(cmd, "by-account", "show totals per account")
+	byUser := cmdline.Bool(cmd, "by-user", "show totals per user")
+	asCSV := cmdline.Bool(cmd, "csv", "print CSV")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		if *asCSV && s.JSON {
+			return errors.New("use --csv or --json, not both")
+		}
+		if *byUser && *byAccount {
+			return errors.New("use --by-user or --by-account, not both")
+		}
+		if *byUser {
+			return printUserUsage(ctx, s, *prefix, *asCSV)
+		}
+		rows, err := fetchUsageRows(ctx, s, *prefix)
+		if err != nil {
+			return err
+		}
+		g, err := fetchGrowth(ctx, s, rows, *prefix)
+		if err != nil {
+			return err
+		}
+		if *byAccount {
+			rows = sumByAccount(rows)
+		}
+		slices.SortFunc(rows, func(a, b UsageRow) int {
+			return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.AccountID, b.AccountID))
+		})
+		switch {
+		case s.JSON:
+			return s.PrintJSON(struct {
+				Usage  []UsageRow   `json:"usage"`
+				Growth *UsageGrowth `json:"growth,omitempty"`
+			}{rows, g})
+		case *asCSV:
+			return writeUsageCSV(s, rows, *byAccount)
+		}
+		printUsageTable(s, rows, *byAccount)
+		g.print(s.Out)
+		return nil
+	})
 }
 
 // forEachBucketUsage fetches all pages of bucket usage and calls fn for each bucket.

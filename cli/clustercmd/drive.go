@@ -55,22 +55,19 @@ func newStatusListCmd(cli *session.CLI, kind string, buildTable func(*operations
 		Short: "List the " + kind + "s, as in \"holdfast admin status\"",
 		Example: "  holdfast admin " + kind + " list\n" +
 			"  holdfast admin " + kind + " list --json | jq -r '.[].id'",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return s.PollStatus(ctx, false, func(st *operations.Status) (bool, error) {
-				if s.JSON {
-					return true, s.PrintJSON(jsonValue(st))
-				}
-				return true, buildTable(st, l).Write(s.Out)
-			})
-		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &l.all, "all", false, "also show "+kind+"s that have left the cluster")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		return s.PollStatus(ctx, false, func(st *operations.Status) (bool, error) {
+			if s.JSON {
+				return true, s.PrintJSON(jsonValue(st))
+			}
+			return true, buildTable(st, l).Write(s.Out)
+		})
+	})
 }
 
 func newDriveAddCmd(cli *session.CLI) *cobra.Command {
-	var node string
-	var skipConfirm bool
 	cmd := &cobra.Command{
 		Use:   "add PATH",
 		Short: "Add a drive to a running node",
@@ -84,29 +81,27 @@ minute.
 Also add the directory to the node's --data setting, so that the node finds it after a restart.`,
 		Example: `  holdfast admin drive add /mnt/g                   # on the node at --endpoint
   holdfast admin drive add /mnt/g --node node2`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			// There is no default node when several endpoints are configured, because any of them
-			// might handle the request.
-			if node == "" && len(s.Client.Endpoints) > 1 {
-				return errors.New("--node is required with multiple endpoints: set it to the node that has the directory")
-			}
-			dir := admin.DrivePath{Node: node, Path: args[0]}
-			if !skipConfirm {
-				if err := confirmDriveLocation(ctx, s, dir); err != nil {
-					return err
-				}
-			}
-			return session.Report(ctx, s, admin.AddDrive, dir, formatChange)
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &skipConfirm, "yes", false, "skip the warning and confirmation prompt about the directory's location")
-	cmd.Flags().StringVar(&node, "node", "", "name or ID of the `node` that has the directory (default: the node at --endpoint, if there is only one)")
-	return cmd
+	skipConfirm := cmdline.Bool(cmd, "yes", "skip the warning and confirmation prompt about the directory's location")
+	node := cmd.Flags().String("node", "", "name or ID of the `node` that has the directory (default: the node at --endpoint, if there is only one)")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		// There is no default node when several endpoints are configured, because any of them
+		// might handle the request.
+		if *node == "" && len(s.Client.Endpoints) > 1 {
+			return errors.New("--node is required with multiple endpoints: set it to the node that has the directory")
+		}
+		dir := admin.DrivePath{Node: *node, Path: args[0]}
+		if !*skipConfirm {
+			if err := confirmDriveLocation(ctx, s, dir); err != nil {
+				return err
+			}
+		}
+		return session.Report(ctx, s, admin.AddDrive, dir, formatChange)
+	})
 }
 
 // newDrainCmd returns the "drive drain" or "node drain" command, depending on kind.
 func newDrainCmd[R admin.DriveRef | admin.NodeRef](cli *session.CLI, kind string, drain admin.Endpoint[R, operations.Change]) *cobra.Command {
-	var wait bool
 	cmd := &cobra.Command{
 		Use:   "drain " + strings.ToUpper(kind),
 		Short: "Move all data off a " + kind + " so that it can be removed",
@@ -118,38 +113,34 @@ If you interrupt the command, the drain continues; run the command again to foll
 		Example: "  holdfast admin " + kind + " drain " + argExample(kind) + " --wait\n" +
 			"  holdfast admin " + kind + " drain " + argExample(kind) + "\n" +
 			"  holdfast admin " + kind + " undrain " + argExample(kind) + "          # cancel the drain",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			c, err := drain.Call(ctx, s.Client, R(admin.DriveRef{Name: args[0]}))
-			if err == nil {
-				err = s.PrintResult(&c, "%s", formatChange(c))
-			}
-			if err != nil || !wait {
-				return err
-			}
-			return waitForDrain(ctx, s, &c)
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &wait, "wait", false, "show progress and wait until the drain is complete")
-	return cmd
+	wait := cmdline.Bool(cmd, "wait", "show progress and wait until the drain is complete")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		c, err := drain.Call(ctx, s.Client, R(admin.DriveRef{Name: args[0]}))
+		if err == nil {
+			err = s.PrintResult(&c, "%s", formatChange(c))
+		}
+		if err != nil || !*wait {
+			return err
+		}
+		return waitForDrain(ctx, s, &c)
+	})
 }
 
 func newUndrainCmd[R admin.DriveRef | admin.NodeRef](cli *session.CLI, kind string, undrain admin.Endpoint[R, operations.Change]) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use:     "undrain " + strings.ToUpper(kind),
 		Short:   "Cancel the drain of a " + kind,
 		Long:    "Cancels a drain. The cluster uses the " + kind + " again and moves data back to it.",
 		Example: "  holdfast admin " + kind + " undrain " + argExample(kind),
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, undrain, R(admin.DriveRef{Name: args[0]}), formatChange)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, undrain, R(admin.DriveRef{Name: args[0]}), formatChange)
+	})
 }
 
 func newRemoveCmd[R admin.DriveRemoval | admin.NodeRemoval, L admin.DriveLoss | admin.NodeLoss](
 	cli *session.CLI, kind string, remove admin.Endpoint[R, operations.Change], lose admin.Endpoint[L, operations.Change],
 ) *cobra.Command {
-	var force bool
-	var cluster string
 	cmd := &cobra.Command{
 		Use:   "remove " + strings.ToUpper(kind),
 		Short: "Permanently remove a " + kind + " from the cluster",
@@ -165,16 +156,15 @@ Drives that the cluster has already marked as lost are not checked. Keep them un
 is restored.`,
 		Example: "  holdfast admin " + kind + " remove " + argExample(kind) + "\n" +
 			"  holdfast admin " + kind + " remove " + argExample(kind) + " --force",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if cluster != "" {
-				return session.Report(ctx, s, lose, L(admin.DriveLoss{Name: args[0], Cluster: cluster}), formatChange)
-			}
-			return session.Report(ctx, s, remove, R(admin.DriveRemoval{Name: args[0], Force: force}), formatChange)
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "remove it even if it holds data; the data is rebuilt on other drives")
-	cmd.Flags().StringVar(&cluster, "lose-data", "", "remove it even if data is permanently lost; pass the cluster `ID` to confirm")
-	return cmd
+	force := cmdline.Bool(cmd, "force", "remove it even if it holds data; the data is rebuilt on other drives")
+	cluster := cmd.Flags().String("lose-data", "", "remove it even if data is permanently lost; pass the cluster `ID` to confirm")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		if *cluster != "" {
+			return session.Report(ctx, s, lose, L(admin.DriveLoss{Name: args[0], Cluster: *cluster}), formatChange)
+		}
+		return session.Report(ctx, s, remove, R(admin.DriveRemoval{Name: args[0], Force: *force}), formatChange)
+	})
 }
 
 func argExample(kind string) string {

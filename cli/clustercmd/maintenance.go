@@ -33,18 +33,16 @@ limit the rate. The limit also applies to re-encoding after a scheme change, but
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). The subcommand prints its output with printFn and supports --watch.
 func newTaskStatusCmd(cli *session.CLI, task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
-	var watch bool
 	cmd := &cobra.Command{
 		Use:     "status",
 		Short:   short,
 		Long:    short + ".\nShows totals for all nodes that respond. With --json, prints the full cluster status.",
 		Example: "  holdfast admin " + task + " status\n  holdfast admin " + task + " status --watch\n  holdfast admin " + task + " status --json | jq ." + task,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return showStatus(ctx, s, watch, printFn)
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
-	return cmd
+	watch := cmdline.Bool(cmd, "watch", "refresh the output until you press Ctrl-C")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		return showStatus(ctx, s, *watch, printFn)
+	})
 }
 
 // settingsFormat describes the settings that a command prints after a change.
@@ -52,37 +50,35 @@ type settingsFormat func(operations.Settings) string
 
 // newSettingCmd returns a command that takes no arguments and changes a cluster setting.
 func newSettingCmd(cli *session.CLI, use, short, example string, e admin.Endpoint[admin.None, operations.Settings], format settingsFormat, long string) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Report(ctx, s, e, admin.None{}, format)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		return session.Report(ctx, s, e, admin.None{}, format)
+	})
 }
 
 func newRebalanceRateCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
-		Use:   "rate BYTES-PER-SECOND",
-		Short: "Limit the rate at which each node moves data",
-		Long: `Sets the maximum number of bytes per second that each node moves, for example 200MiB, 200MB or
+	return newRateCmd(cli, "rebalance", "200MiB", admin.SetRebalanceRate, formatSettings,
+		"Limit the rate at which each node moves data",
+		`Sets the maximum number of bytes per second that each node moves, for example 200MiB, 200MB or
 "default". Takes effect immediately. A lower rate leaves more disk and network bandwidth for
-clients.`,
-		Example: `  holdfast admin rebalance rate 200MiB
-  holdfast admin rebalance rate default`,
-		RunE: cli.WithSession(rateSetter(admin.SetRebalanceRate, formatSettings)),
-	}
+clients.`)
 }
 
-// rateSetter returns a command function that changes a rate setting to the value of the
-// command's argument.
-func rateSetter(e admin.Endpoint[admin.Rate, operations.Settings], format settingsFormat) func(context.Context, *session.Session, []string) error {
-	return func(ctx context.Context, s *session.Session, args []string) error {
+// newRateCmd returns the command that throttles a background task.
+func newRateCmd(
+	cli *session.CLI, task, example string, e admin.Endpoint[admin.Rate, operations.Settings], format settingsFormat, short, long string,
+) *cobra.Command {
+	return cli.Command(&cobra.Command{
+		Use: "rate BYTES-PER-SECOND", Short: short, Long: long,
+		Example: "  holdfast admin " + task + " rate " + example + "\n  holdfast admin " + task + " rate default",
+	}, func(ctx context.Context, s *session.Session, args []string) error {
 		n, err := cmdline.ParseRate(args[0])
 		if err != nil {
 			return err
 		}
 		return session.Report(ctx, s, e, admin.Rate{BytesPerSecond: n}, format)
-	}
+	})
 }
 
 // formatSettings describes the settings for data movement and repairs.

@@ -41,19 +41,18 @@ on all nodes within 5 seconds, or within 5 minutes for buckets that use bucket k
 }
 
 func newMasterKeyListCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "list", Short: "List the master keys", Long: "Lists the master keys, sorted by name. The keys sse-s3 and aws/s3 are created on first use.",
 		Example: "  holdfast admin master-key list\n  holdfast admin master-key list --json | jq -r .master_keys[].name",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListMasterKeys, admin.None{}, func(w *display.Screen, all admin.MasterKeyList) {
-				t := display.NewTable("NAME", "STATE", ">VERSIONS", "CREATED", "ROTATED")
-				for _, k := range all.MasterKeys {
-					t.AddRow(k.Name, formatMasterKeyState(&k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
-				}
-				t.Print(w)
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		return session.Show(ctx, s, admin.ListMasterKeys, admin.None{}, func(w *display.Screen, all admin.MasterKeyList) {
+			t := display.NewTable("NAME", "STATE", ">VERSIONS", "CREATED", "ROTATED")
+			for _, k := range all.MasterKeys {
+				t.AddRow(k.Name, formatMasterKeyState(&k), strconv.Itoa(k.Versions), k.Created.Format(time.DateOnly), k.Rotated.Format(time.DateOnly))
+			}
+			t.Print(w)
+		})
+	})
 }
 
 func formatMasterKeyState(k *admin.MasterKey) string {
@@ -67,12 +66,11 @@ func formatMasterKeyState(k *admin.MasterKey) string {
 }
 
 func newMasterKeyActionCmd(cli *session.CLI, e admin.Endpoint[admin.NameRef, admin.MasterKey], verb, short, long string) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin master-key " + verb + " payroll",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, e, admin.NameRef{Name: args[0]}, func(k admin.MasterKey) string {
-				return fmt.Sprintf("Master key %s is %s and has %s.", k.Name, formatMasterKeyState(&k), display.Plural(k.Versions, "version"))
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, e, admin.NameRef{Name: args[0]}, func(k admin.MasterKey) string {
+			return fmt.Sprintf("Master key %s is %s and has %s.", k.Name, formatMasterKeyState(&k), display.Plural(k.Versions, "version"))
+		})
+	})
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/metabackup"
@@ -20,24 +21,19 @@ import (
 const backupIdleTimeout = 90 * time.Second
 
 func newMetadataCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "metadata",
-		Short:   "Back up the metadata",
-		Long:    `The metadata holds the names of all objects, their sealed keys, and the contents of small objects.`,
-		Example: "  holdfast admin metadata backup",
-	}
-	cmd.AddCommand(&cobra.Command{
-		Use:   "backup",
-		Short: "Write a metadata backup to the data drives now",
-		Long: `Writes a snapshot of every metadata group to up to three data drives, and shows the progress. The
+	return cmdline.Group("metadata", "Back up the metadata",
+		`The metadata holds the names of all objects, their sealed keys, and the contents of small objects.`,
+		"  holdfast admin metadata backup",
+		cli.Command(&cobra.Command{
+			Use:   "backup",
+			Short: "Write a metadata backup to the data drives now",
+			Long: `Writes a snapshot of every metadata group to up to three data drives, and shows the progress. The
 cluster also does this once a day, and keeps the last two backups. "holdfast rescue" and "holdfast
 admin revive" use them if the metadata is lost. If you interrupt the command, the backup continues.
 
 Exit status: 0 if every group was backed up with all its copies; 1 otherwise.`,
-		Example: "  holdfast admin metadata backup",
-		RunE:    cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error { return backUpMetadata(ctx, s) }),
-	})
-	return cmd
+			Example: "  holdfast admin metadata backup",
+		}, func(ctx context.Context, s *session.Session, _ []string) error { return backUpMetadata(ctx, s) }))
 }
 
 func backUpMetadata(ctx context.Context, s *session.Session) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
@@ -17,25 +18,22 @@ import (
 )
 
 func newRepairCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "repair",
-		Short: "Monitor repairs and configure when they start",
-		Long: `The cluster rebuilds corrupt or missing shards immediately. If a drive is unreachable, the cluster
+	return cmdline.Group("repair", "Monitor repairs and configure when they start",
+		`The cluster rebuilds corrupt or missing shards immediately. If a drive is unreachable, the cluster
 waits first, because its node may only be restarting. After that delay, it marks the drive as lost
 and rebuilds its data on other drives.`,
-		Example: `  holdfast admin repair status --watch
+		`  holdfast admin repair status --watch
   holdfast admin repair rate 50MiB
   holdfast admin repair after 30m`,
-	}
-	cmd.AddCommand(newTaskStatusCmd(cli, "repair", "Show repair progress and unreachable drives", printRepair), newRepairRateCmd(cli), &cobra.Command{
-		Use:   "after DURATION",
-		Short: "Set how long a drive can be unreachable before its data is rebuilt",
-		Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m
+		newTaskStatusCmd(cli, "repair", "Show repair progress and unreachable drives", printRepair), newRepairRateCmd(cli), cli.Command(&cobra.Command{
+			Use:   "after DURATION",
+			Short: "Set how long a drive can be unreachable before its data is rebuilt",
+			Long: `Sets how long a drive can be unreachable before its data is rebuilt on other drives, for example 30m
 or 2h. The setting applies to the whole cluster. Use "default" to return to each node's
 --repair-after setting. Increase the delay before planned maintenance.`,
-		Example: `  holdfast admin repair after 2h
+			Example: `  holdfast admin repair after 2h
   holdfast admin repair after default`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+		}, func(ctx context.Context, s *session.Session, args []string) error {
 			var d time.Duration
 			if !strings.EqualFold(args[0], "default") {
 				var err error
@@ -47,22 +45,15 @@ or 2h. The setting applies to the whole cluster. Use "default" to return to each
 				}
 			}
 			return session.Report(ctx, s, admin.SetRepairAfter, admin.RepairDelay{Seconds: int64(d / time.Second)}, formatSettings)
-		}),
-	})
-	return cmd
+		}))
 }
 
 func newRepairRateCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
-		Use:   "rate BYTES-PER-SECOND",
-		Short: "Limit the rate at which each node rebuilds data",
-		Long: `Sets the maximum number of bytes per second that each node rebuilds, for example 50MiB. For each
+	return newRateCmd(cli, "repair", "50MiB", admin.SetRepairRate, formatSettings,
+		"Limit the rate at which each node rebuilds data",
+		`Sets the maximum number of bytes per second that each node rebuilds, for example 50MiB. For each
 byte, the node reads one byte from every surviving shard. Use "default" to remove the limit. Takes
-effect immediately. A lower rate extends the time during which redundancy is reduced.`,
-		Example: `  holdfast admin repair rate 50MiB
-  holdfast admin repair rate default`,
-		RunE: cli.WithSession(rateSetter(admin.SetRepairRate, formatSettings)),
-	}
+effect immediately. A lower rate extends the time during which redundancy is reduced.`)
 }
 
 func formatRepairLimit(bytesPerSecond int64) string {

@@ -29,7 +29,6 @@ var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 const restorePollInterval = 2 * time.Second
 
 func newReviveCmd(cli *session.CLI) *cobra.Command {
-	var code string
 	cmd := &cobra.Command{
 		Use:   "revive",
 		Short: "Recover metadata groups that have permanently lost quorum or are damaged",
@@ -52,34 +51,33 @@ and whether later changes will be lost.
 Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			var l *revive.LossReport
-			var err error
-			if code == "" {
-				l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
-			} else {
-				if !s.JSON {
-					fmt.Fprintln(s.Out, "Recovering the metadata groups. This takes up to a minute, or longer if stored copies must be read.")
-				}
-				l, err = admin.Revive.Call(ctx, s.Client, admin.Confirmation{Code: code})
-				for err == nil && l.Restoring {
-					if err = wait.Sleep(ctx, restorePollInterval); err == nil {
-						l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
-					}
-				}
-			}
-			if err != nil {
-				return err
-			}
-			err = s.Print(l, func() { printReviveStatus(s.Out, l, code != "") })
-			if err == nil && l.Leaderless > 0 {
-				return errLeaderlessGroups
-			}
-			return err
-		}),
 	}
-	cmd.Flags().StringVar(&code, "confirm", "", "mark the missing drives as lost; pass the `code` shown by a run without this flag")
-	return cmd
+	code := cmd.Flags().String("confirm", "", "mark the missing drives as lost; pass the `code` shown by a run without this flag")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		var l *revive.LossReport
+		var err error
+		if *code == "" {
+			l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
+		} else {
+			if !s.JSON {
+				fmt.Fprintln(s.Out, "Recovering the metadata groups. This takes up to a minute, or longer if stored copies must be read.")
+			}
+			l, err = admin.Revive.Call(ctx, s.Client, admin.Confirmation{Code: *code})
+			for err == nil && l.Restoring {
+				if err = wait.Sleep(ctx, restorePollInterval); err == nil {
+					l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
+				}
+			}
+		}
+		if err != nil {
+			return err
+		}
+		err = s.Print(l, func() { printReviveStatus(s.Out, l, *code != "") })
+		if err == nil && l.Leaderless > 0 {
+			return errLeaderlessGroups
+		}
+		return err
+	})
 }
 
 func printReviveStatus(w *display.Screen, report *revive.LossReport, revived bool) {

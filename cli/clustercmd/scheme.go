@@ -52,18 +52,17 @@ that tolerates fewer failures must be confirmed, at the prompt or with --yes.`,
   holdfast admin scheme set 8+4 --wait
   holdfast admin scheme set 4+2 --yes`,
 		Args: cobra.MinimumNArgs(1), // "8 + 4" is three arguments
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return setScheme(ctx, s, strings.Join(args, " "), o)
-		}),
 	}
 	cmdline.BoolVar(cmd.Flags(), &o.dryRun, "dry-run", false, "show the effect and the cost, and change nothing")
 	cmdline.BoolVar(cmd.Flags(), &o.wait, "wait", false, "show progress until all data is re-encoded")
 	cmdline.BoolVar(cmd.Flags(), &o.yes, "yes", false, "do not ask for confirmation if the scheme tolerates fewer failures")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		return setScheme(ctx, s, strings.Join(args, " "), o)
+	})
 }
 
 func newSchemeWidthCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use:   "width by-size|full",
 		Short: "Choose whether small objects have fewer data shards",
 		Long: `With by-size, the default, a small object has one data shard per 64 KiB, but at least two. It needs
@@ -71,12 +70,11 @@ fewer disk operations, and takes more space. It has as many parity shards as any
 
 With full, all objects use the whole scheme, and the existing small objects are re-encoded.`,
 		Example: "  holdfast admin scheme width full\n  holdfast admin scheme width by-size",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.SetSchemeWidth, admin.SchemeWidth{Width: strings.ToLower(args[0])}, func(settings operations.Settings) string {
-				return "Width  " + formatSchemeWidth(settings.FullWidth)
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.SetSchemeWidth, admin.SchemeWidth{Width: strings.ToLower(args[0])}, func(settings operations.Settings) string {
+			return "Width  " + formatSchemeWidth(settings.FullWidth)
+		})
+	})
 }
 
 func setScheme(ctx context.Context, s *session.Session, scheme string, o schemeSetOptions) error {

@@ -70,15 +70,11 @@ shards are still inconsistent; 0 otherwise.`,
 }
 
 func newScrubRateCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
-		Use:   "rate BYTES-PER-SECOND",
-		Short: "Limit the rate at which a scrub reads each drive",
-		Long: `Sets the maximum number of bytes per second that a scrub reads from each drive, for example 100MiB.
+	return newRateCmd(cli, "scrub", "100MiB", admin.SetScrubRate, formatScrubSettings,
+		"Limit the rate at which a scrub reads each drive",
+		`Sets the maximum number of bytes per second that a scrub reads from each drive, for example 100MiB.
 Takes effect within seconds. With "default", the rate is 32 MiB/s, or higher if that is needed to
-read the fullest drive in half of --scrub-interval.`,
-		Example: "  holdfast admin scrub rate 100MiB\n  holdfast admin scrub rate default",
-		RunE:    cli.WithSession(rateSetter(admin.SetScrubRate, formatScrubSettings)),
-	}
+read the fullest drive in half of --scrub-interval.`)
 }
 
 func formatScrubSettings(s operations.Settings) string {

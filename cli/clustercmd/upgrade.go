@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
@@ -19,10 +20,8 @@ import (
 var errUnsafeToStop = errors.New("no node can be stopped safely at this time")
 
 func newUpgradeCmd(cli *session.CLI) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "upgrade",
-		Short: "Upgrade the nodes one by one, without downtime",
-		Long: `Nodes running two consecutive releases are compatible, so you can upgrade a cluster without
+	return cmdline.Group("upgrade", "Upgrade the nodes one by one, without downtime",
+		`Nodes running two consecutive releases are compatible, so you can upgrade a cluster without
 downtime. For each node:
 
   1. Wait until "holdfast admin upgrade status" succeeds.
@@ -32,47 +31,44 @@ Some new features remain disabled until all nodes run the new version and the up
 Until then, you can roll back any node to the old version. To finish the upgrade, run
 "holdfast admin upgrade finish". Otherwise, it finishes automatically one day after the last node
 was upgraded.`,
-		Example: `  until holdfast admin upgrade status; do sleep 5; done
+		`  until holdfast admin upgrade status; do sleep 5; done
   holdfast admin upgrade finish`,
-	}
-	cmd.AddCommand(&cobra.Command{
-		Use:   "status",
-		Short: "Show each node's version, the next step, and whether it is safe to stop a node",
-		Long: `Shows each node's version and supported protocol levels, the next step, and whether it is safe to
+		&cobra.Command{
+			Use:   "status",
+			Short: "Show each node's version, the next step, and whether it is safe to stop a node",
+			Long: `Shows each node's version and supported protocol levels, the next step, and whether it is safe to
 stop a node now.
 
 Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node responds.`,
-		Example: `  holdfast admin upgrade status
+			Example: `  holdfast admin upgrade status
   holdfast admin upgrade status --json | jq -r .step`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
-			if err != nil {
-				return err
-			}
-			if err := s.Print(&u, func() { printUpgradeStatus(s.Out, &u) }); err != nil {
-				return err
-			}
-			if !u.MayStop {
-				return errUnsafeToStop
-			}
-			return nil
-		}),
-	}, &cobra.Command{
-		Use:   "finish",
-		Short: "Enable the new version's features; nodes cannot be rolled back afterward",
-		Long: `Raises the cluster's protocol level to the highest level that all nodes support. From then on, nodes
+			RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+				u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
+				if err != nil {
+					return err
+				}
+				if err := s.Print(&u, func() { printUpgradeStatus(s.Out, &u) }); err != nil {
+					return err
+				}
+				if !u.MayStop {
+					return errUnsafeToStop
+				}
+				return nil
+			}),
+		}, cli.Command(&cobra.Command{
+			Use:   "finish",
+			Short: "Enable the new version's features; nodes cannot be rolled back afterward",
+			Long: `Raises the cluster's protocol level to the highest level that all nodes support. From then on, nodes
 with older versions cannot join. Fails if any node, even a stopped one, still has an older version.`,
-		Example: "  holdfast admin upgrade finish",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			Example: "  holdfast admin upgrade finish",
+		}, func(ctx context.Context, s *session.Session, _ []string) error {
 			return session.Report(ctx, s, admin.FinishUpgrade, admin.None{}, func(done operations.FinishResult) string {
 				if !done.Changed {
 					return fmt.Sprintf("Nothing to finish: the cluster already uses protocol level %d, the highest that all nodes support.", done.Level)
 				}
 				return fmt.Sprintf("The cluster now uses protocol level %d.", done.Level)
 			})
-		}),
-	})
-	return cmd
+		}))
 }
 
 func printUpgradeStatus(w *display.Screen, u *operations.Upgrade) {

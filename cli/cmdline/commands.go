@@ -160,10 +160,9 @@ func Group(use, short, long, example string, subcommands ...*cobra.Command) *cob
 // ExitIncomplete is the exit status of a command that finished, but could not process some objects.
 const ExitIncomplete ExitStatus = 1
 
-// RequireFlags marks the named flags of cmd as required, and returns cmd.
-func RequireFlags(cmd *cobra.Command, names ...string) *cobra.Command {
+// RequireFlags marks the named flags of cmd as required.
+func RequireFlags(cmd *cobra.Command, names ...string) {
 	for _, name := range names {
 		_ = cmd.MarkFlagRequired(name) // fails only if the flag is not defined
 	}
-	return cmd
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"holdfast/internal/quantity"
@@ -67,6 +68,13 @@ type boolFlag bool
 func BoolVar(f *pflag.FlagSet, p *bool, name string, value bool, usage string) {
 	*p = value
 	f.VarPF((*boolFlag)(p), name, "", usage).NoOptDefVal = "true"
+}
+
+// Bool defines a flag of cmd that is false by default, and returns the address of its value.
+func Bool(cmd *cobra.Command, name, usage string) *bool {
+	p := new(bool)
+	BoolVar(cmd.Flags(), p, name, false, usage)
+	return p
 }
 
 // String implements pflag.Value.

@@ -48,21 +48,6 @@ full entries. Fails if no node has an audit log.
   holdfast admin audit search --user backup --since 7d
   holdfast admin audit search --status 403 --since 1h
   holdfast admin audit search --operation DeleteObject --since 2026-12-20 --until "2026-12-21 12:00"`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			found, err := searchAudit(ctx, s, &q, time.Now())
-			if err != nil {
-				return err
-			}
-			if err := checkAuditSearched(found); err != nil {
-				return err
-			}
-			return s.Print(found, func() {
-				if len(q.period) > 0 {
-					fmt.Fprintf(s.Prompt.Out, "Searched %s.\n", strings.Join(q.period, " and "))
-				}
-				printAuditEntries(s, found, q.Key)
-			})
-		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&q.Bucket, "bucket", "", "only show requests for this `bucket`")
@@ -75,7 +60,21 @@ full entries. Fails if no node has an audit log.
 	flags.StringVar(&q.until, "until", "", "latest `time`")
 	cmdline.BoolVar(flags, &q.Changes, "changes", false, "omit read-only requests")
 	flags.IntVar(&q.limit, "limit", 100, "maximum `number` of entries")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		found, err := searchAudit(ctx, s, &q, time.Now())
+		if err != nil {
+			return err
+		}
+		if err := checkAuditSearched(found); err != nil {
+			return err
+		}
+		return s.Print(found, func() {
+			if len(q.period) > 0 {
+				fmt.Fprintf(s.Prompt.Out, "Searched %s.\n", strings.Join(q.period, " and "))
+			}
+			printAuditEntries(s, found, q.Key)
+		})
+	})
 }
 
 // searchAudit fetches pages of matching audit entries, newest first, until it has q.limit entries

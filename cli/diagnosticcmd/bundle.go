@@ -58,16 +58,15 @@ The file contains no secrets, heap dumps or object data. It does contain address
 and the names of hosts, buckets, objects and users. Only you can read the file, and an existing file
 is never overwritten.`,
 		Example: "  holdfast admin bundle\n  holdfast admin bundle --file slow-uploads.zip --cpu-profile 20s",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			if profileTime < 0 || profileTime > diagnostics.MaxProfileTime {
-				return fmt.Errorf("--cpu-profile must be between 0s and %s, got %s", diagnostics.MaxProfileTime, profileTime)
-			}
-			return writeBundle(ctx, s, path, profileTime)
-		}),
 	}
 	cmdline.PathVar(cmd.Flags(), &path, "file", "", "`file` to create, or a directory for it (default: holdfast-bundle-TIME.zip)")
 	cmdline.DurationVar(cmd.Flags(), &profileTime, "cpu-profile", 5*time.Second, "length of the CPU profile, at most 30s; 0 omits it")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		if profileTime < 0 || profileTime > diagnostics.MaxProfileTime {
+			return fmt.Errorf("--cpu-profile must be between 0s and %s, got %s", diagnostics.MaxProfileTime, profileTime)
+		}
+		return writeBundle(ctx, s, path, profileTime)
+	})
 }
 
 func writeBundle(ctx context.Context, s *session.Session, path string, profileTime time.Duration) error {

@@ -21,7 +21,6 @@ import (
 
 func newSpeedtestCmd(cli *session.CLI) *cobra.Command {
 	var options diagnostics.Options
-	var size string
 	cmd := &cobra.Command{
 		Use:   "speedtest",
 		Short: "Measure drives, network, PUT and GET, and name the bottleneck",
@@ -35,20 +34,19 @@ Drives that are nearly full are skipped.
 
 PUT and GET run inside the nodes, so they do not include HTTP or the network to your clients.`,
 		Example: "  holdfast admin speedtest\n  holdfast admin speedtest --size 64KiB --concurrency 32",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) (err error) {
-			if options.ObjectSize, err = quantity.ParseBytes(size); err != nil {
-				return fmt.Errorf("--size: %w", err)
-			}
-			if err := options.Validate(); err != nil {
-				return fmt.Errorf("--%w", err)
-			}
-			return speedtest(ctx, s, options)
-		}),
 	}
 	cmdline.DurationVar(cmd.Flags(), &options.Duration, "duration", 5*time.Second, "length of each measurement, at most 15s")
-	cmd.Flags().StringVar(&size, "size", "4MiB", "object `size`, from 16KiB to 64MiB")
+	size := cmd.Flags().String("size", "4MiB", "object `size`, from 16KiB to 64MiB")
 	cmd.Flags().IntVar(&options.Concurrency, "concurrency", 8, "requests in flight per node, at most 64")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) (err error) {
+		if options.ObjectSize, err = quantity.ParseBytes(*size); err != nil {
+			return fmt.Errorf("--size: %w", err)
+		}
+		if err := options.Validate(); err != nil {
+			return fmt.Errorf("--%w", err)
+		}
+		return speedtest(ctx, s, options)
+	})
 }
 
 // speedtest runs the steps and prints the report. If a step fails, it prints the results of the

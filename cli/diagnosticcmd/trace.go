@@ -52,19 +52,6 @@ With --since, the command instead shows a sample of the slow and failed requests
   holdfast admin trace --slower-than 200ms --for 10s
   holdfast admin trace --since 15m --bucket photos
   holdfast admin trace --user ann --json | jq 'select(.type == "request")'`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			o.Bucket = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(o.Bucket), "s3://"), "/")
-			o.User = strings.TrimSpace(o.User)
-			switch {
-			case o.SlowerThan < 0 || o.duration < 0:
-				return errors.New("--slower-than and --for must not be negative")
-			case o.since == "":
-				return followTrace(ctx, s, &o)
-			case o.duration > 0:
-				return errors.New("--since and --for cannot be used together")
-			}
-			return showRecentRequests(ctx, s, &o)
-		}),
 	}
 	flags := cmd.Flags()
 	cmdline.BoolVar(flags, &o.Errors, "errors", false, "only show failed and denied requests")
@@ -73,7 +60,19 @@ With --since, the command instead shows a sample of the slow and failed requests
 	flags.StringVar(&o.User, "user", "", "only show requests by this user: `name`, ARN, OIDC subject, or access key (including its sessions)")
 	cmdline.DurationVar(flags, &o.duration, "for", 0, "stop after this long")
 	flags.StringVar(&o.since, "since", "", "show retained requests from this `time` on, and exit")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		o.Bucket = strings.TrimSuffix(strings.TrimPrefix(strings.TrimSpace(o.Bucket), "s3://"), "/")
+		o.User = strings.TrimSpace(o.User)
+		switch {
+		case o.SlowerThan < 0 || o.duration < 0:
+			return errors.New("--slower-than and --for must not be negative")
+		case o.since == "":
+			return followTrace(ctx, s, &o)
+		case o.duration > 0:
+			return errors.New("--since and --for cannot be used together")
+		}
+		return showRecentRequests(ctx, s, &o)
+	})
 }
 
 func showRecentRequests(ctx context.Context, s *session.Session, o *traceOptions) error {

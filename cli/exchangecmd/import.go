@@ -90,7 +90,8 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 	cmdline.PathVar(cmd.Flags(), &credentials, "credentials-file", "", "`file` with the access key and secret key of the store, mode 0600")
 	cmdline.PathVar(cmd.Flags(), &ca, "ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
 	cmd.Flags().StringVar(&region, "region", "us-east-1", "region of the store, used to sign requests")
-	return cmdline.RequireFlags(cmd, "url", "credentials-file")
+	cmdline.RequireFlags(cmd, "url", "credentials-file")
+	return cmd
 }
 
 func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err error) {
@@ -104,62 +105,60 @@ func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err 
 }
 
 func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w *display.Screen, all []importer.Source) {
-				t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
-				for i := range all {
-					t.AddRow(all[i].Name, all[i].URL, all[i].AccessKey, display.Timestamp(all[i].Added))
-				}
-				t.Print(w)
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w *display.Screen, all []importer.Source) {
+			t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")
+			for i := range all {
+				t.AddRow(all[i].Name, all[i].URL, all[i].AccessKey, display.Timestamp(all[i].Added))
+			}
+			t.Print(w)
+		})
+	})
 }
 
 func newImportPlanCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
 		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users and policies.\nMakes no changes.",
 		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if !s.JSON {
-				fmt.Fprintln(s.Out, "Scanning the source. This takes up to 40 seconds.")
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		if !s.JSON {
+			fmt.Fprintln(s.Out, "Scanning the source. This takes up to 40 seconds.")
+		}
+		return session.Show(ctx, s, admin.PlanImport, importBuckets(args), func(_ *display.Screen, all []importer.PlannedBucket) {
+			t := display.NewTable("BUCKET", ">KEYS", ">VERSIONS", ">SIZE", "NOTE")
+			for i := range all {
+				b := &all[i]
+				more, notes := "", []string{}
+				if !b.Complete {
+					more = "+"
+				}
+				if b.Problem != "" {
+					notes = append(notes, b.Problem)
+				}
+				if b.Renamed > 0 {
+					notes = append(notes, display.Count(b.Renamed)+" versions will get a new version ID")
+				}
+				t.AddRow(b.Name, display.Count(b.Keys)+more, display.Count(b.Versions)+more, display.Bytes(b.Bytes)+more, strings.Join(notes, "; "))
 			}
-			return session.Show(ctx, s, admin.PlanImport, importBuckets(args), func(_ *display.Screen, all []importer.PlannedBucket) {
-				t := display.NewTable("BUCKET", ">KEYS", ">VERSIONS", ">SIZE", "NOTE")
-				for i := range all {
-					b := &all[i]
-					more, notes := "", []string{}
-					if !b.Complete {
-						more = "+"
-					}
-					if b.Problem != "" {
-						notes = append(notes, b.Problem)
-					}
-					if b.Renamed > 0 {
-						notes = append(notes, display.Count(b.Renamed)+" versions will get a new version ID")
-					}
-					t.AddRow(b.Name, display.Count(b.Keys)+more, display.Count(b.Versions)+more, display.Bytes(b.Bytes)+more, strings.Join(notes, "; "))
+			t.Print(s.Out)
+			for i := range all {
+				printSettingNotes(s.Out, all[i].Name, all[i].Settings, all[i].Notes)
+				if len(all[i].Blockers) > 0 {
+					fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
 				}
-				t.Print(s.Out)
-				for i := range all {
-					printSettingNotes(s.Out, all[i].Name, all[i].Settings, all[i].Notes)
-					if len(all[i].Blockers) > 0 {
-						fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
-					}
-				}
-				// Buckets can be imported even if the credentials lack permission to export users.
-				if users, err := admin.PlanUserImport.Call(ctx, s.Client, admin.SourceUsers{Source: args[0]}); err != nil {
-					fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
-				} else if users != nil {
-					fmt.Fprintln(s.Out)
-					printImportedUsers(s.Out, users, true)
-				}
-			})
-		}),
-	}
+			}
+			// Buckets can be imported even if the credentials lack permission to export users.
+			if users, err := admin.PlanUserImport.Call(ctx, s.Client, admin.SourceUsers{Source: args[0]}); err != nil {
+				fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
+			} else if users != nil {
+				fmt.Fprintln(s.Out)
+				printImportedUsers(s.Out, users, true)
+			}
+		})
+	})
 }
 
 // importBuckets parses the arguments SOURCE [BUCKET...].
@@ -168,8 +167,6 @@ func importBuckets(args []string) admin.SourceBuckets {
 }
 
 func newImportStartCmd(cli *session.CLI) *cobra.Command {
-	var parallel int
-	var rate string
 	cmd := &cobra.Command{
 		Use: "start SOURCE [BUCKET...]", Short: "Start or resume an import",
 		Long: `Copies the specified buckets, or all buckets of the source. Run the command again to add buckets,
@@ -179,54 +176,50 @@ The import runs in the cluster and makes repeated passes until the switch. Each 
 changed at the source. Until the switch, clients can read the imported buckets but cannot write to
 them.`,
 		Example: "  holdfast admin import start old\n  holdfast admin import start old photos --parallel 8 --rate 50MiB",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			options := admin.ImportOptions{SourceBuckets: importBuckets(args), Parallel: int64(parallel)}
-			if rate != "" && rate != "0" {
-				var err error
-				if options.BytesPerSecond, err = cmdline.ParseRate(rate); err != nil {
-					return fmt.Errorf("--rate: %w", err)
-				}
-			}
-			return session.Report(ctx, s, admin.StartImport, options, func(j *importer.Job) string {
-				return fmt.Sprintf("Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch",
-					display.Plural(len(j.Buckets), "bucket"), j.Source, plaintext.ShellWord(j.Source, "SOURCE"))
-			})
-		}),
 	}
-	cmd.Flags().IntVar(&parallel, "parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")
-	cmd.Flags().StringVar(&rate, "rate", "", "maximum transfer rate per second, for example 50MiB (default: no limit)")
-	return cmd
+	parallel := cmd.Flags().Int("parallel", 0, "number of keys to copy concurrently, up to 64 (default: the previous value, or 16)")
+	rate := cmd.Flags().String("rate", "", "maximum transfer rate per second, for example 50MiB (default: no limit)")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		options := admin.ImportOptions{SourceBuckets: importBuckets(args), Parallel: int64(*parallel)}
+		if *rate != "" && *rate != "0" {
+			var err error
+			if options.BytesPerSecond, err = cmdline.ParseRate(*rate); err != nil {
+				return fmt.Errorf("--rate: %w", err)
+			}
+		}
+		return session.Report(ctx, s, admin.StartImport, options, func(j *importer.Job) string {
+			return fmt.Sprintf("Importing %s from %s. To follow the progress, run: holdfast admin import status %s --watch",
+				display.Plural(len(j.Buckets), "bucket"), j.Source, plaintext.ShellWord(j.Source, "SOURCE"))
+		})
+	})
 }
 
 func newImportStopCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "stop SOURCE", Short: "Pause an import", Example: "  holdfast admin import stop old",
 		Long: "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\".",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.StopImport, admin.SourceRef{Source: args[0]}, func(j *importer.Job) string {
-				return fmt.Sprintf("The import from %s is %s.", j.Source, j.State)
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.StopImport, admin.SourceRef{Source: args[0]}, func(j *importer.Job) string {
+			return fmt.Sprintf("The import from %s is %s.", j.Source, j.State)
+		})
+	})
 }
 
 func newImportSkipCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "skip SOURCE BUCKET...", Short: "Exclude buckets from an import",
 		Long: `Excludes buckets from an import, for example because a bucket with the same name already exists in
 this cluster. Objects that have already been copied are kept, and the buckets become writable. To
 include them again, pass them to "holdfast admin import start".`,
 		Example: "  holdfast admin import skip old photos",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.SkipImport, importBuckets(args), func(j *importer.Job) string {
-				return fmt.Sprintf("%s left in the import from %s.", display.Plural(len(j.Buckets), "bucket"), j.Source)
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.SkipImport, importBuckets(args), func(j *importer.Job) string {
+			return fmt.Sprintf("%s left in the import from %s.", display.Plural(len(j.Buckets), "bucket"), j.Source)
+		})
+	})
 }
 
 func newImportSwitchCmd(cli *session.CLI) *cobra.Command {
-	var force, compare bool
 	cmd := &cobra.Command{
 		Use: "switch SOURCE", Short: "Run a final pass and enable writes to the imported buckets",
 		Long: `Makes a final pass over the buckets and then enables client writes in this cluster. Point your
@@ -252,20 +245,18 @@ differences, and --force overrides the check.
 If some keys cannot be copied, the command lists them and waits while further passes retry them. Use
 --force to switch without them.`,
 		Example: "  holdfast admin import switch old\n  holdfast admin import switch old --compare",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if _, err := admin.SwitchImport.Call(ctx, s.Client, admin.ImportSwitch{Source: args[0], Force: force, Compare: compare}); err != nil {
-				return err
-			}
-			return watchImport(ctx, s, args[0], func(st *importer.Status) bool { return st.State == importer.Switched })
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "switch even if some keys, settings or users cannot be copied")
-	cmdline.BoolVar(cmd.Flags(), &compare, "compare", false, "compare the metadata, tags and locks of all versions in the final pass")
-	return cmd
+	force := cmdline.Bool(cmd, "force", "switch even if some keys, settings or users cannot be copied")
+	compare := cmdline.Bool(cmd, "compare", "compare the metadata, tags and locks of all versions in the final pass")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		if _, err := admin.SwitchImport.Call(ctx, s.Client, admin.ImportSwitch{Source: args[0], Force: *force, Compare: *compare}); err != nil {
+			return err
+		}
+		return watchImport(ctx, s, args[0], func(st *importer.Status) bool { return st.State == importer.Switched })
+	})
 }
 
 func newImportFinishCmd(cli *session.CLI) *cobra.Command {
-	var abandon bool
 	cmd := &cobra.Command{
 		Use: "finish SOURCE", Short: "Remove an import and its source after the switch",
 		Long: `Deletes the source's URL and credentials, and the state of the import. The imported buckets are
@@ -273,12 +264,11 @@ kept.
 
 Fails if the data of any imported object still exists only in the old store.`,
 		Example: "  holdfast admin import finish old",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.FinishImport, admin.ImportEnd{Source: args[0], Abandon: abandon}, func(map[string]bool) string {
-				return "Removed source " + args[0] + " and its import."
-			})
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &abandon, "abandon", false, "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")
-	return cmd
+	abandon := cmdline.Bool(cmd, "abandon", "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.FinishImport, admin.ImportEnd{Source: args[0], Abandon: *abandon}, func(map[string]bool) string {
+			return "Removed source " + args[0] + " and its import."
+		})
+	})
 }

@@ -19,7 +19,6 @@ import (
 )
 
 func newImportStatusCmd(cli *session.CLI) *cobra.Command {
-	var watch bool
 	cmd := &cobra.Command{
 		Use: "status [SOURCE]", Short: "Show the progress of imports",
 		Long: `Shows the buckets of each import, with the versions and bytes copied, the progress of the current
@@ -32,23 +31,22 @@ SSE-C is the number of versions at the source that are encrypted with a customer
 the client has that key, so each version is copied when a client reads it. If the source is a
 Holdfast cluster and was added with root credentials, these versions are copied without their keys.`,
 		Example: "  holdfast admin import status\n  holdfast admin import status old --watch",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			source := strings.Join(args, "")
-			if watch {
-				return watchImport(ctx, s, source, func(*importer.Status) bool { return false })
-			}
-			return session.Show(ctx, s, admin.ListImports, admin.SourceRef{Source: source}, func(w *display.Screen, all []importer.Status) {
-				if len(all) == 0 {
-					fmt.Fprintln(w, `No imports. To get started, run: holdfast admin import --help`)
-				}
-				for i := range all {
-					printImport(w, &all[i], nil)
-				}
-			})
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
-	return cmd
+	watch := cmdline.Bool(cmd, "watch", "refresh the output until you press Ctrl-C")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		source := strings.Join(args, "")
+		if *watch {
+			return watchImport(ctx, s, source, func(*importer.Status) bool { return false })
+		}
+		return session.Show(ctx, s, admin.ListImports, admin.SourceRef{Source: source}, func(w *display.Screen, all []importer.Status) {
+			if len(all) == 0 {
+				fmt.Fprintln(w, `No imports. To get started, run: holdfast admin import --help`)
+			}
+			for i := range all {
+				printImport(w, &all[i], nil)
+			}
+		})
+	})
 }
 
 // watchImport prints the status of the imports periodically, until isDone returns true for all of

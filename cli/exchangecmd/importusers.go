@@ -19,8 +19,6 @@ import (
 )
 
 func newImportUsersCmd(cli *session.CLI) *cobra.Command {
-	var root string
-	var dryRun bool
 	cmd := &cobra.Command{
 		Use: "users SOURCE", Short: "Copy users, groups, policies and access keys from Holdfast or MinIO",
 		Long: `Copies users, groups, policies and access keys, including the secret keys, so that clients only need
@@ -43,24 +41,23 @@ The source's root user is not copied. To copy its additional access keys or serv
 its name to --root. They become keys of a user with that name, who can access all buckets but has no
 administrative permissions.`,
 		Example: "  holdfast admin import users old\n  holdfast admin import users old --root minioadmin",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			endpoint := admin.ImportUsers
-			if dryRun {
-				endpoint = admin.PlanUserImport
-			}
-			u, err := endpoint.Call(ctx, s.Client, admin.SourceUsers{Source: args[0], Root: root})
-			switch {
-			case err != nil:
-				return err
-			case u == nil:
-				return errors.New("--dry-run requires a MinIO source")
-			}
-			return s.Print(u, func() { printImportedUsers(s.Out, u, dryRun) })
-		}),
 	}
-	cmd.Flags().StringVar(&root, "root", "", "`name` of the source's root user (MINIO_ROOT_USER)")
-	cmdline.BoolVar(cmd.Flags(), &dryRun, "dry-run", false, "show what would change, without changing it (MinIO only)")
-	return cmd
+	root := cmd.Flags().String("root", "", "`name` of the source's root user (MINIO_ROOT_USER)")
+	dryRun := cmdline.Bool(cmd, "dry-run", "show what would change, without changing it (MinIO only)")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		endpoint := admin.ImportUsers
+		if *dryRun {
+			endpoint = admin.PlanUserImport
+		}
+		u, err := endpoint.Call(ctx, s.Client, admin.SourceUsers{Source: args[0], Root: *root})
+		switch {
+		case err != nil:
+			return err
+		case u == nil:
+			return errors.New("--dry-run requires a MinIO source")
+		}
+		return s.Print(u, func() { printImportedUsers(s.Out, u, *dryRun) })
+	})
 }
 
 // printImportedUsers prints the result of a user import or dry run.

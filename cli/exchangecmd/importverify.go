@@ -15,7 +15,7 @@ import (
 )
 
 func newImportVerifyCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "verify SOURCE", Short: "Compare the imported buckets with the source",
 		Long: `Compares every version in the imported buckets with the source: ID, order, size, ETag, timestamp,
 metadata, tags and locks. Also compares the bucket settings. Object data is not read, because it was
@@ -28,26 +28,25 @@ makes no changes, because clients may have modified or deleted objects in the me
 The command also lists source buckets that are not being imported, for example because they were
 created after the import started.`,
 		Example: "  holdfast admin import verify old",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			j, err := admin.VerifyImport.Call(ctx, s.Client, admin.SourceRef{Source: args[0]})
-			if err != nil {
-				return err
-			}
-			var last *importer.Status
-			err = watchImport(ctx, s, args[0], func(st *importer.Status) bool {
-				last = st
-				compared := func(m importer.BucketState) bool {
-					return m.Verified != nil && !m.Verified.Began.Before(j.VerifyRequestedAt)
-				}
-				return len(st.BucketStates) == len(st.Buckets) && !slices.ContainsFunc(st.BucketStates, func(m importer.BucketState) bool { return !compared(m) })
-			})
-			if err != nil || last == nil || s.JSON || ctx.Err() != nil {
-				return err
-			}
-			_, err = fmt.Fprint(s.Out, formatVerifyResult(last))
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		j, err := admin.VerifyImport.Call(ctx, s.Client, admin.SourceRef{Source: args[0]})
+		if err != nil {
 			return err
-		}),
-	}
+		}
+		var last *importer.Status
+		err = watchImport(ctx, s, args[0], func(st *importer.Status) bool {
+			last = st
+			compared := func(m importer.BucketState) bool {
+				return m.Verified != nil && !m.Verified.Began.Before(j.VerifyRequestedAt)
+			}
+			return len(st.BucketStates) == len(st.Buckets) && !slices.ContainsFunc(st.BucketStates, func(m importer.BucketState) bool { return !compared(m) })
+		})
+		if err != nil || last == nil || s.JSON || ctx.Err() != nil {
+			return err
+		}
+		_, err = fmt.Fprint(s.Out, formatVerifyResult(last))
+		return err
+	})
 }
 
 // settingDiffCounts counts the bucket settings that differ from the source, grouped by the action

@@ -52,12 +52,6 @@ With --replicate-sse-c, a Holdfast target also receives SSE-C objects and their 
 including those that were skipped earlier. Neither cluster needs the keys. Repeat the flag whenever
 you replace the target.`,
 		Example: "  holdfast admin replication target add dr --url https://dr.example.com:9000 --target-credentials dr.env --target-ca dr-ca.pem",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
-				return fmt.Sprintf("Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s",
-					added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
-			})
-		}),
 	}
 	cmd.Flags().StringVar(&t.URL, "url", "", "`URL` of the store, for example https://dr.example.com:9000")
 	cmd.Flags().StringVar(&t.Region, "target-region", "", "region of the store, for example eu-west-1 (default: this cluster's region)")
@@ -65,5 +59,11 @@ you replace the target.`,
 	cmdline.BoolVar(cmd.Flags(), &t.ReplicateSSEC, "replicate-sse-c", false, "send SSE-C objects to a Holdfast cluster as ciphertext")
 	cmdline.PathVar(cmd.Flags(), &files.credentials, "target-credentials", "", "`file` with an access key and secret key of the store, mode 0600")
 	cmdline.PathVar(cmd.Flags(), &files.ca, "target-ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
-	return cmdline.RequireFlags(cmd, "url", "target-credentials")
+	cmdline.RequireFlags(cmd, "url", "target-credentials")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
+			return fmt.Sprintf("Added replication target %s. In replication rules, refer to its buckets as %s. To test it, run: holdfast admin replication target test %s",
+				added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
+		})
+	})
 }

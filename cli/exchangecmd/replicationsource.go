@@ -25,7 +25,6 @@ credentials. Ordinary users cannot write replicas, regardless of their policies.
 
 func newReplicationSourceAddCmd(cli *session.CLI) *cobra.Command {
 	var buckets []string
-	var lift bool
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Allow another cluster to replicate to buckets in this cluster",
 		Long: `Creates credentials that allow another cluster to write replicas to the specified buckets, and
@@ -41,53 +40,51 @@ retention is then replicated too. Compliance retention is never shortened. The f
 source rotate the SSE-C keys of versions that were written in this cluster.`,
 		Example: `  (umask 077; holdfast admin replication source add home --buckets photos,videos > home.env)
   holdfast admin replication source add home --buckets music`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			added, err := admin.AddSource.Call(ctx, s.Client, admin.SourceGrant{Source: args[0], Buckets: buckets, LiftLocks: lift})
-			if err != nil {
-				return err
-			}
-			if added.SecretKey == "" {
-				return s.PrintResult(&added, "Source %s can replicate to %s. Its credentials are unchanged.", added.Name, strings.Join(added.Buckets, ", "))
-			}
-			if text := pendingUpgradeWarning(ctx, s); text != "" && !s.JSON {
-				fmt.Fprintf(s.Out, "# Note: %s.\n", display.Printable(text))
-			}
-			return s.PrintResult(&added, "# Credentials for replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
-				added.Name, added.AccessKey, added.SecretKey)
-		}),
 	}
 	cmd.Flags().StringSliceVar(&buckets, "buckets", nil, "comma-separated bucket `names`")
-	cmdline.BoolVar(cmd.Flags(), &lift, "lift-locks", false, "allow the source to remove legal holds and governance retention")
-	return cmdline.RequireFlags(cmd, "buckets")
+	lift := cmdline.Bool(cmd, "lift-locks", "allow the source to remove legal holds and governance retention")
+	cmdline.RequireFlags(cmd, "buckets")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		added, err := admin.AddSource.Call(ctx, s.Client, admin.SourceGrant{Source: args[0], Buckets: buckets, LiftLocks: *lift})
+		if err != nil {
+			return err
+		}
+		if added.SecretKey == "" {
+			return s.PrintResult(&added, "Source %s can replicate to %s. Its credentials are unchanged.", added.Name, strings.Join(added.Buckets, ", "))
+		}
+		if text := pendingUpgradeWarning(ctx, s); text != "" && !s.JSON {
+			fmt.Fprintf(s.Out, "# Note: %s.\n", display.Printable(text))
+		}
+		return s.PrintResult(&added, "# Credentials for replication source %s. On that cluster, run: holdfast admin replication target add NAME --url URL --target-credentials FILE\nAWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s",
+			added.Name, added.AccessKey, added.SecretKey)
+	})
 }
 
 func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w *display.Screen, all admin.SourceList) {
-				t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
-				for _, one := range all.Sources {
-					t.AddRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
-				}
-				t.Print(w)
-				display.PrintList(w, "Refused", rejectedSourceWarnings(&all))
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w *display.Screen, all admin.SourceList) {
+			t := display.NewTable("NAME", "ACCESS KEY", "BUCKETS", "LIFTS LOCKS")
+			for _, one := range all.Sources {
+				t.AddRow(one.Name, one.AccessKey, strings.Join(one.Buckets, ","), map[bool]string{true: "yes", false: "no"}[one.LiftLocks])
+			}
+			t.Print(w)
+			display.PrintList(w, "Refused", rejectedSourceWarnings(&all))
+		})
+	})
 }
 
 func newReplicationSourceRemoveCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.RemoveSource, admin.SourceRef{Source: args[0]}, func(map[string]string) string {
-				return "Removed source " + args[0] + "."
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.RemoveSource, admin.SourceRef{Source: args[0]}, func(map[string]string) string {
+			return "Removed source " + args[0] + "."
+		})
+	})
 }
 
 // rejectedSourceWarnings returns a warning for each source cluster whose replication requests were

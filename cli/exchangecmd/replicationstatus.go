@@ -23,7 +23,6 @@ type replicationStatus struct {
 }
 
 func newReplicationStatusCmd(cli *session.CLI) *cobra.Command {
-	var count bool
 	cmd := &cobra.Command{
 		Use: "status", Short: "Show the replication lag of each target",
 		Long: `Shows the replication lag, the number of pending versions and the last error for each target. Also
@@ -35,35 +34,34 @@ rules. It counts the versions that have been replicated and those that will not 
 (with the reason) and versions that match no rule. SSE-C is the number of versions with a
 customer-provided key, whatever their status. They fail unless the target has --replicate-sse-c.`,
 		Example: "  holdfast admin replication status\n  holdfast admin replication status --count",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			out := replicationStatus{Targets: []targets.Status{}}
-			all, err := fetchTargets(ctx, s, "")
+	}
+	count := cmdline.Bool(cmd, "count", "count the versions that have been replicated and those that will not be")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		out := replicationStatus{Targets: []targets.Status{}}
+		all, err := fetchTargets(ctx, s, "")
+		if err != nil {
+			return err
+		}
+		for i := range all {
+			if all[i].Kind == targets.S3 {
+				out.Targets = append(out.Targets, all[i])
+			}
+		}
+		if out.Existing, err = admin.ListReplicationScans.Call(ctx, s.Client, admin.None{}); err != nil {
+			return err
+		}
+		for _, b := range out.Existing {
+			if !*count || b.Idle {
+				continue
+			}
+			t, err := countReplicatedVersions(ctx, s, b.Bucket)
 			if err != nil {
 				return err
 			}
-			for i := range all {
-				if all[i].Kind == targets.S3 {
-					out.Targets = append(out.Targets, all[i])
-				}
-			}
-			if out.Existing, err = admin.ListReplicationScans.Call(ctx, s.Client, admin.None{}); err != nil {
-				return err
-			}
-			for _, b := range out.Existing {
-				if !count || b.Idle {
-					continue
-				}
-				t, err := countReplicatedVersions(ctx, s, b.Bucket)
-				if err != nil {
-					return err
-				}
-				out.Versions = append(out.Versions, t)
-			}
-			return s.Print(out, func() { out.print(s) })
-		}),
-	}
-	cmdline.BoolVar(cmd.Flags(), &count, "count", false, "count the versions that have been replicated and those that will not be")
-	return cmd
+			out.Versions = append(out.Versions, t)
+		}
+		return s.Print(out, func() { out.print(s) })
+	})
 }
 
 // countReplicatedVersions counts the versions in a bucket by replication state, printing progress

@@ -37,7 +37,6 @@ type targetFiles struct{ credentials, ca, cert, key string }
 
 func newTargetAddCmd(cli *session.CLI) *cobra.Command {
 	var t admin.TargetSpec
-	var batch int
 	var files targetFiles
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add or replace a target",
@@ -62,13 +61,6 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 		Example: `  holdfast admin target add orders --kind webhook --url https://orders.example.com/s3 --target-credentials orders.env
   holdfast admin target add log --kind kafka --url kafka://kafka1:9092,kafka2:9092 --topic s3-events
   holdfast admin target add old --kind redis --url redis://redis:6379/0 --topic uploads --format minio`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			t.Batch = int64(batch)
-			return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
-				return fmt.Sprintf("Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s",
-					added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
-			})
-		}),
 	}
 	flags := cmd.Flags()
 	flags.StringVar(&t.Kind, "kind", "", "kind of target: webhook, kafka, nats, amqp, redis or s3")
@@ -76,7 +68,7 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	flags.StringVar(&t.Format, "format", targets.FormatAWS, "message format: aws, or minio for receivers that expect EventName and Key")
 	flags.StringVar(&t.Topic, "topic", "", "Kafka topic, NATS subject, AMQP routing key or Redis list")
 	flags.StringVar(&t.Exchange, "exchange", "", "AMQP exchange (default: none; the routing key is used as the queue name)")
-	flags.IntVar(&batch, "batch", 1, "maximum number of events per webhook request, up to 1000")
+	batch := flags.Int("batch", 1, "maximum number of events per webhook request, up to 1000")
 	cmdline.BoolVar(flags, &t.Core, "core", false, "publish to NATS without JetStream; disconnected subscribers miss events")
 	cmdline.BoolVar(flags, &t.AllowHTTP, "allow-http", false, "allow an http:// URL for an s3 target; objects are sent unencrypted")
 	cmdline.BoolVar(flags, &t.ReplicateSSEC, "replicate-sse-c", false, "send SSE-C objects to a Holdfast cluster as ciphertext")
@@ -84,7 +76,14 @@ AWS_SECRET_ACCESS_KEY are also accepted.`,
 	cmdline.PathVar(flags, &files.ca, "target-ca", "", "PEM `file` with the target's CA certificates (default: the system CAs)")
 	cmdline.PathVar(flags, &files.cert, "target-client-cert", "", "PEM `file` with the client certificate for the target")
 	cmdline.PathVar(flags, &files.key, "target-client-key", "", "PEM `file` with the client certificate's private key, mode 0600")
-	return cmdline.RequireFlags(cmd, "kind", "url")
+	cmdline.RequireFlags(cmd, "kind", "url")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		t.Batch = int64(*batch)
+		return addTarget(ctx, s, args[0], t, files, func(added *targets.Status) string {
+			return fmt.Sprintf("Added target %s. Its ARN is %s. To test it, run: holdfast admin target test %s",
+				added.Name, added.ARN, plaintext.ShellWord(added.Name, "NAME"))
+		})
+	})
 }
 
 // addTarget adds a target with the secrets in files, and prints a message about it.
@@ -157,19 +156,18 @@ func fetchTargets(ctx context.Context, s *session.Session, name string) ([]targe
 }
 
 func newTargetListCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "list", Short: "List the targets and their ARNs", Long: "Lists the targets and the ARNs to use for them in notification configurations.",
 		Example: "  holdfast admin target list",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListTargets, admin.None{}, func(w *display.Screen, all []targets.Status) {
-				if len(all) == 0 {
-					fmt.Fprintln(w, "No targets. To add one, run: holdfast admin target add --help")
-					return
-				}
-				targetTable(all).Print(w)
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		return session.Show(ctx, s, admin.ListTargets, admin.None{}, func(w *display.Screen, all []targets.Status) {
+			if len(all) == 0 {
+				fmt.Fprintln(w, "No targets. To add one, run: holdfast admin target add --help")
+				return
+			}
+			targetTable(all).Print(w)
+		})
+	})
 }
 
 func targetTable(all []targets.Status) *display.Table {
@@ -188,59 +186,57 @@ func targetTable(all []targets.Status) *display.Table {
 }
 
 func newTargetStatusCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "status [NAME]", Short: "Show the delivery status and backlog of targets",
 		Long: `Shows, for each target, the time of the last delivery, the number of pending events and the age of
 the oldest one, the number of dropped events, and the last error.
 
 Events are dropped if a target does not accept them for so long that a bucket's backlog fills up.`,
 		Example: "  holdfast admin target status\n  holdfast admin target status orders",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			name := strings.Join(args, "")
-			all, err := fetchTargets(ctx, s, name)
-			if err != nil {
-				return err
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		name := strings.Join(args, "")
+		all, err := fetchTargets(ctx, s, name)
+		if err != nil {
+			return err
+		}
+		if s.JSON {
+			return s.PrintJSON(all)
+		}
+		t := display.NewTable("NAME", "LAST DELIVERY", ">WAITING", ">BEHIND", ">DROPPED", "LAST ERROR")
+		for i := range all {
+			one := &all[i]
+			behind := "-"
+			if one.Backlog > 0 {
+				behind = display.Duration(time.Duration(one.BacklogSeconds) * time.Second)
 			}
-			if s.JSON {
-				return s.PrintJSON(all)
-			}
-			t := display.NewTable("NAME", "LAST DELIVERY", ">WAITING", ">BEHIND", ">DROPPED", "LAST ERROR")
-			for i := range all {
-				one := &all[i]
-				behind := "-"
-				if one.Backlog > 0 {
-					behind = display.Duration(time.Duration(one.BacklogSeconds) * time.Second)
-				}
-				t.AddRow(one.Name, display.OptionalTimestamp(one.LastSuccess),
-					display.Count(int64(one.Backlog)), behind, display.Count(int64(one.Dropped)), display.OrDash(one.LastError))
-			}
-			if err := t.Write(s.Out); err != nil || name == "" || len(all[0].Buckets) == 0 {
-				return err
-			}
-			fmt.Fprintln(s.Out)
-			t = display.NewTable("BUCKET", ">WAITING", ">DROPPED")
-			for _, b := range all[0].Buckets {
-				t.AddRow(b.Bucket, display.Count(int64(b.Events)), display.Count(int64(b.Dropped)))
-			}
-			return t.Write(s.Out)
-		}),
-	}
+			t.AddRow(one.Name, display.OptionalTimestamp(one.LastSuccess),
+				display.Count(int64(one.Backlog)), behind, display.Count(int64(one.Dropped)), display.OrDash(one.LastError))
+		}
+		if err := t.Write(s.Out); err != nil || name == "" || len(all[0].Buckets) == 0 {
+			return err
+		}
+		fmt.Fprintln(s.Out)
+		t = display.NewTable("BUCKET", ">WAITING", ">DROPPED")
+		for _, b := range all[0].Buckets {
+			t.AddRow(b.Bucket, display.Count(int64(b.Events)), display.Count(int64(b.Dropped)))
+		}
+		return t.Write(s.Out)
+	})
 }
 
 func newTargetTestCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "test NAME", Short: "Send a test event to a target", Long: `Sends an s3:TestEvent to a target and reports whether it was delivered.`,
 		Example: "  holdfast admin target test orders",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.TestTarget, admin.TargetRef{Target: args[0]}, func(map[string]string) string {
-				return "Target " + args[0] + " accepted the test event."
-			})
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.TestTarget, admin.TargetRef{Target: args[0]}, func(map[string]string) string {
+			return "Target " + args[0] + " accepted the test event."
+		})
+	})
 }
 
 func newTargetAllowCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "allow NAME ACCOUNT [BUCKET...]", Short: "Allow an account's buckets to use a target",
 		Long: `Allows an account to use the target in the notification and replication rules of its buckets.
 Deliveries use the target's credentials.
@@ -248,22 +244,20 @@ Deliveries use the target's credentials.
 If you specify buckets, the account can replicate only to those buckets in the destination store,
 plus any that you allowed earlier.`,
 		Example: "  holdfast admin target allow orders research\n  holdfast admin target allow dr research research-copies",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			grant := admin.TargetGrant{TargetAccount: admin.TargetAccount{Target: args[0], Account: args[1]}, Buckets: args[2:]}
-			return session.Report(ctx, s, admin.AllowTarget, grant, formatTargetUsers)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		grant := admin.TargetGrant{TargetAccount: admin.TargetAccount{Target: args[0], Account: args[1]}, Buckets: args[2:]}
+		return session.Report(ctx, s, admin.AllowTarget, grant, formatTargetUsers)
+	})
 }
 
 func newTargetDenyCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "deny NAME ACCOUNT", Short: "Revoke an account's access to a target",
 		Long:    "Revokes the access granted by \"holdfast admin target allow\". The account's rules are kept, and their\nevents are queued but not delivered.",
 		Example: "  holdfast admin target deny orders research",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.DenyTarget, admin.TargetAccount{Target: args[0], Account: args[1]}, formatTargetUsers)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.DenyTarget, admin.TargetAccount{Target: args[0], Account: args[1]}, formatTargetUsers)
+	})
 }
 
 func formatTargetUsers(t *targets.Status) string {
@@ -287,18 +281,16 @@ func formatGrants(grants []targets.Grant) string {
 }
 
 func newTargetRemoveCmd(cli *session.CLI) *cobra.Command {
-	var force bool
 	cmd := &cobra.Command{
 		Use: "remove NAME", Short: "Remove a target",
 		Long: `Deletes a target and its credentials. From then on, events are discarded for buckets whose
 notification configuration still refers to the target.`,
 		Example: "  holdfast admin target remove orders",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.RemoveTarget, admin.TargetRemoval{Target: args[0], Force: force}, func(map[string]string) string {
-				return "Removed target " + args[0] + "."
-			})
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &force, "force", false, "discard the target's pending events")
-	return cmd
+	force := cmdline.Bool(cmd, "force", "discard the target's pending events")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.RemoveTarget, admin.TargetRemoval{Target: args[0], Force: *force}, func(map[string]string) string {
+			return "Removed target " + args[0] + "."
+		})
+	})
 }

@@ -29,27 +29,25 @@ other account has its own root user, who has full access within that account and
 }
 
 func newAccountListCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "list", Short: "List the accounts", Long: "Lists all accounts. The first account is listed first; the others are sorted by name.",
 		Example: "  holdfast admin account list\n  holdfast admin account list --json | jq -r .accounts[].name",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			return session.Show(ctx, s, admin.ListAccounts, admin.None{}, func(w *display.Screen, all admin.AccountList) {
-				t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
-				for _, a := range all.Accounts {
-					created := "-"
-					if !a.Created.IsZero() {
-						created = a.Created.Format(time.DateOnly)
-					}
-					t.AddRow(a.Name, a.ID, display.OrDash(a.Email), created, formatAccountState(a))
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		return session.Show(ctx, s, admin.ListAccounts, admin.None{}, func(w *display.Screen, all admin.AccountList) {
+			t := display.NewTable("NAME", "ID", "E-MAIL", "CREATED", "STATE")
+			for _, a := range all.Accounts {
+				created := "-"
+				if !a.Created.IsZero() {
+					created = a.Created.Format(time.DateOnly)
 				}
-				t.Print(w)
-			})
-		}),
-	}
+				t.AddRow(a.Name, a.ID, display.OrDash(a.Email), created, formatAccountState(a))
+			}
+			t.Print(w)
+		})
+	})
 }
 
 func newAccountCreateCmd(cli *session.CLI) *cobra.Command {
-	var email, id string
 	cmd := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create an account and print its root credentials",
@@ -58,24 +56,22 @@ lose it, create a new key with "holdfast admin account new-key".`,
 		Example: `  holdfast admin account create research
   holdfast admin account create research --email research@example.com
   holdfast admin account create moved --id 123456789012`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.CreateAccount, admin.AccountSpec{Name: args[0], Email: email, ID: id}, formatRootKey)
-		}),
 	}
-	cmd.Flags().StringVar(&email, "email", "", "e-mail `address` that ACLs can use to refer to the account")
-	cmd.Flags().StringVar(&id, "id", "", "12-digit account ID, to preserve the ID of a migrated account (default: random)")
-	return cmd
+	email := cmd.Flags().String("email", "", "e-mail `address` that ACLs can use to refer to the account")
+	id := cmd.Flags().String("id", "", "12-digit account ID, to preserve the ID of a migrated account (default: random)")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.CreateAccount, admin.AccountSpec{Name: args[0], Email: *email, ID: *id}, formatRootKey)
+	})
 }
 
 func newAccountNewKeyCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "new-key ACCOUNT", Short: "Create and print a new access key for an account's root user",
 		Long:    `Creates an access key for the root user of an account. Existing keys stay valid. The secret key is shown only once.`,
 		Example: "  holdfast admin account new-key research",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.CreateRootKey, admin.NameRef{Name: args[0]}, formatRootKey)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.CreateRootKey, admin.NameRef{Name: args[0]}, formatRootKey)
+	})
 }
 
 func formatRootKey(a admin.NewAccount) string {
@@ -84,24 +80,22 @@ func formatRootKey(a admin.NewAccount) string {
 }
 
 func newAccountEmailCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "email ACCOUNT ADDRESS", Short: "Set an account's e-mail address",
 		Long:    `Sets the e-mail address that ACLs can use to refer to the account. Use "" to remove it.`,
 		Example: "  holdfast admin account email research research@example.com",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Email: &args[1]}, formatAccount)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Email: &args[1]}, formatAccount)
+	})
 }
 
 func newAccountToggleCmd(cli *session.CLI, use, short string, disabled bool) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: use + " ACCOUNT", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds. The account's buckets are not affected.",
 		Example: "  holdfast admin account " + use + " research",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Disabled: &disabled}, formatAccount)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return session.Report(ctx, s, admin.UpdateAccount, admin.AccountUpdate{Name: args[0], Disabled: &disabled}, formatAccount)
+	})
 }
 
 func formatAccount(a admin.Account) string {
@@ -116,18 +110,17 @@ func formatAccountState(a admin.Account) string {
 }
 
 func newAccountDeleteCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "delete ACCOUNT", Short: "Delete an empty account",
 		Long:    "Deletes an account and its root user's keys. Fails if the account still has buckets, users, groups, roles or policies.",
 		Example: "  holdfast admin account delete research",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			err := session.Report(ctx, s, admin.DeleteAccount, admin.NameRef{Name: args[0]}, func(a admin.Account) string {
-				return fmt.Sprintf("Deleted account %s (%s).", a.Name, a.ID)
-			})
-			if session.IsNotFound(err) {
-				return fmt.Errorf(`%w; run "holdfast admin account list" to see all accounts`, err)
-			}
-			return err
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		err := session.Report(ctx, s, admin.DeleteAccount, admin.NameRef{Name: args[0]}, func(a admin.Account) string {
+			return fmt.Sprintf("Deleted account %s (%s).", a.Name, a.ID)
+		})
+		if session.IsNotFound(err) {
+			return fmt.Errorf(`%w; run "holdfast admin account list" to see all accounts`, err)
+		}
+		return err
+	})
 }

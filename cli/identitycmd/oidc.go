@@ -37,7 +37,7 @@ step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realm
 }
 
 func newOIDCTestCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "test TOKEN-FILE", Short: "Show which roles a token can assume, and why others are denied",
 		Long: `Verifies a token and checks it against every role that trusts its provider. For each role that the
 token cannot assume, shows the failed conditions with the expected and actual values. Use "-" to
@@ -50,18 +50,17 @@ Exit status:
   1  The token is invalid, or cannot assume any role.`,
 		Example: `  holdfast admin oidc test token.jwt
   kubectl create token backup --namespace apps --audience holdfast | holdfast admin oidc test -`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			token, err := readToken(args[0], s.Prompt.In)
-			if err != nil {
-				return err
-			}
-			t, err := admin.TestToken.Call(ctx, s.Client, admin.Token{Text: token})
-			if err != nil {
-				return err
-			}
-			return printTokenTest(s, t)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		token, err := readToken(args[0], s.Prompt.In)
+		if err != nil {
+			return err
+		}
+		t, err := admin.TestToken.Call(ctx, s.Client, admin.Token{Text: token})
+		if err != nil {
+			return err
+		}
+		return printTokenTest(s, t)
+	})
 }
 
 // readToken reads a token from the file at path, or from stdin if path is "-". It accepts a bare

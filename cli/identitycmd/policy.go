@@ -31,47 +31,44 @@ func newAccessKeyCmd(cli *session.CLI) *cobra.Command {
 }
 
 func newKeyDeleteCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "delete USER KEY", Short: "Delete a key", Long: "Deletes an access key. This cannot be undone.",
 		Example: "  holdfast admin key delete ann AKIA…",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if _, _, err := s.Client.CallIAM(ctx, "DeleteAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:]}); err != nil {
-				return err
-			}
-			done := fmt.Sprintf("User %s no longer has key %s.", args[0], args[1])
-			if args[0] == "" {
-				done = fmt.Sprintf("Deleted key %s of the root user.", args[1])
-			}
-			return s.PrintResult(session.IAMFields{"done": done}, "%s", done)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		if _, _, err := s.Client.CallIAM(ctx, "DeleteAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:]}); err != nil {
+			return err
+		}
+		done := fmt.Sprintf("User %s no longer has key %s.", args[0], args[1])
+		if args[0] == "" {
+			done = fmt.Sprintf("Deleted key %s of the root user.", args[1])
+		}
+		return s.PrintResult(session.IAMFields{"done": done}, "%s", done)
+	})
 }
 
 func newKeyCreateCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "create USER", Short: "Create and print an access key for a user", Example: "  holdfast admin key create ann",
 		Long: "Creates an access key. The secret key is shown only once.",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			_, created, err := s.Client.CallIAM(ctx, "CreateAccessKey", url.Values{"UserName": args})
-			if err != nil {
-				return err
-			}
-			return s.PrintResult(session.IAMFields{"user": args[0], "access_key": created["AccessKeyId"], "secret_key": created["SecretAccessKey"]},
-				"user        %s\naccess key  %s\nsecret key  %s", args[0], created["AccessKeyId"], created["SecretAccessKey"])
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		_, created, err := s.Client.CallIAM(ctx, "CreateAccessKey", url.Values{"UserName": args})
+		if err != nil {
+			return err
+		}
+		return s.PrintResult(session.IAMFields{"user": args[0], "access_key": created["AccessKeyId"], "secret_key": created["SecretAccessKey"]},
+			"user        %s\naccess key  %s\nsecret key  %s", args[0], created["AccessKeyId"], created["SecretAccessKey"])
+	})
 }
 
 func newKeyToggleCmd(cli *session.CLI, verb, status, short string) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: verb + " USER KEY", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.", Example: "  holdfast admin key " + verb + " ann AKIA…",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if _, _, err := s.Client.CallIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:], "Status": {status}}); err != nil {
-				return err
-			}
-			return s.PrintResult(session.IAMFields{"access_key": args[1], "status": status}, "Key %s of %s is now %s.", args[1], formatKeyOwner(args[0]), strings.ToLower(status))
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		if _, _, err := s.Client.CallIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:], "Status": {status}}); err != nil {
+			return err
+		}
+		return s.PrintResult(session.IAMFields{"access_key": args[1], "status": status}, "Key %s of %s is now %s.", args[1], formatKeyOwner(args[0]), strings.ToLower(status))
+	})
 }
 
 func newPolicyCmd(cli *session.CLI) *cobra.Command {
@@ -85,84 +82,80 @@ The built-in policies ClusterViewer and ClusterOperator make administrators; onl
 		newPolicyCreateCmd(cli), newPolicyShowCmd(cli), newPolicySimulateCmd(cli),
 		newPolicyAttachmentCmd(cli, "attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
 		newPolicyAttachmentCmd(cli, "detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
-		&cobra.Command{
+		cli.Command(&cobra.Command{
 			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.", Example: "  holdfast admin policy delete photos",
-			RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-				arn, err := resolvePolicyARN(ctx, s, args[0])
-				if err == nil {
-					err = prunePolicyVersions(ctx, s, arn, 0)
-				}
-				if err == nil {
-					_, _, err = s.Client.CallIAM(ctx, "DeletePolicy", url.Values{"PolicyArn": {arn}})
-				}
-				if err != nil {
-					return err
-				}
-				return s.PrintResult(session.IAMFields{"deleted": arn}, "Deleted policy %s.", args[0])
-			}),
-		})
+		}, func(ctx context.Context, s *session.Session, args []string) error {
+			arn, err := resolvePolicyARN(ctx, s, args[0])
+			if err == nil {
+				err = prunePolicyVersions(ctx, s, arn, 0)
+			}
+			if err == nil {
+				_, _, err = s.Client.CallIAM(ctx, "DeletePolicy", url.Values{"PolicyArn": {arn}})
+			}
+			if err != nil {
+				return err
+			}
+			return s.PrintResult(session.IAMFields{"deleted": arn}, "Deleted policy %s.", args[0])
+		}))
 }
 
 func newPolicyCreateCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "create NAME FILE", Short: "Create or update a policy from a JSON file", Example: "  holdfast admin policy create photos photos.json",
 		Long: "Creates a policy from a JSON file. If the policy already exists, the file becomes its new default\nversion. Takes effect on all nodes within 2 seconds.",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			document, err := readPolicy(args[1])
-			if err != nil {
-				return err
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		document, err := readPolicy(args[1])
+		if err != nil {
+			return err
+		}
+		_, created, err := s.Client.CallIAM(ctx, "CreatePolicy", url.Values{"PolicyName": args[:1], "PolicyDocument": {document}})
+		if session.HasCode(err, "EntityAlreadyExists") {
+			arn := ""
+			if arn, err = resolvePolicyARN(ctx, s, args[0]); err == nil {
+				// leave room for the default version and the new one
+				err = prunePolicyVersions(ctx, s, arn, maxPolicyVersions-2)
 			}
-			_, created, err := s.Client.CallIAM(ctx, "CreatePolicy", url.Values{"PolicyName": args[:1], "PolicyDocument": {document}})
-			if session.HasCode(err, "EntityAlreadyExists") {
-				arn := ""
-				if arn, err = resolvePolicyARN(ctx, s, args[0]); err == nil {
-					// leave room for the default version and the new one
-					err = prunePolicyVersions(ctx, s, arn, maxPolicyVersions-2)
-				}
-				if err == nil {
-					_, created, err = s.Client.CallIAM(ctx, "CreatePolicyVersion", url.Values{"PolicyArn": {arn}, "PolicyDocument": {document}, "SetAsDefault": {"true"}})
-				}
+			if err == nil {
+				_, created, err = s.Client.CallIAM(ctx, "CreatePolicyVersion", url.Values{"PolicyArn": {arn}, "PolicyDocument": {document}, "SetAsDefault": {"true"}})
 			}
-			if err != nil {
-				return err
-			}
-			return s.PrintResult(created, "Saved policy %s from %s.", args[0], args[1])
-		}),
-	}
+		}
+		if err != nil {
+			return err
+		}
+		return s.PrintResult(created, "Saved policy %s from %s.", args[0], args[1])
+	})
 }
 
 func newPolicyAttachmentCmd(cli *session.CLI, verb, short, action, resultPhrase string) *cobra.Command {
-	var user, group, role string
 	cmd := &cobra.Command{
 		Use: verb + " NAME --user USER|--group GROUP|--role ROLE", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.",
 		Example: "  holdfast admin policy " + verb + " AmazonS3ReadOnlyAccess --user ann",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			kind, name := "", ""
-			for k, n := range map[string]string{"User": user, "Group": group, "Role": role} {
-				switch {
-				case n != "" && kind != "":
-					return errors.New("set only one of --user, --group and --role")
-				case n != "":
-					kind, name = k, n
-				}
-			}
-			if kind == "" {
-				return errors.New("set --user, --group or --role")
-			}
-			arn, err := resolvePolicyARN(ctx, s, args[0])
-			if err != nil {
-				return err
-			}
-			if _, _, err := s.Client.CallIAM(ctx, action+kind+"Policy", url.Values{kind + "Name": {name}, "PolicyArn": {arn}}); err != nil {
-				return err
-			}
-			return s.PrintResult(session.IAMFields{"policy": arn, strings.ToLower(kind): name}, "%s %s %s policy %s.", kind, name, resultPhrase, args[0])
-		}),
 	}
-	cmd.Flags().StringVar(&user, "user", "", "`name` of the user")
-	cmd.Flags().StringVar(&group, "group", "", "`name` of the group")
-	cmd.Flags().StringVar(&role, "role", "", "`name` of the role")
-	return cmd
+	user := cmd.Flags().String("user", "", "`name` of the user")
+	group := cmd.Flags().String("group", "", "`name` of the group")
+	role := cmd.Flags().String("role", "", "`name` of the role")
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		kind, name := "", ""
+		for k, n := range map[string]string{"User": *user, "Group": *group, "Role": *role} {
+			switch {
+			case n != "" && kind != "":
+				return errors.New("set only one of --user, --group and --role")
+			case n != "":
+				kind, name = k, n
+			}
+		}
+		if kind == "" {
+			return errors.New("set --user, --group or --role")
+		}
+		arn, err := resolvePolicyARN(ctx, s, args[0])
+		if err != nil {
+			return err
+		}
+		if _, _, err := s.Client.CallIAM(ctx, action+kind+"Policy", url.Values{kind + "Name": {name}, "PolicyArn": {arn}}); err != nil {
+			return err
+		}
+		return s.PrintResult(session.IAMFields{"policy": arn, strings.ToLower(kind): name}, "%s %s %s policy %s.", kind, name, resultPhrase, args[0])
+	})
 }
 
 // maxPolicyVersions is the maximum number of versions per policy. It matches the AWS limit.

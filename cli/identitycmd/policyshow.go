@@ -26,33 +26,32 @@ type policyDetails struct {
 }
 
 func newPolicyShowCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "show NAME", Short: "Show a policy's document and where it is attached",
 		Long:    "Shows the default version of a policy, and the users, groups and roles that it is attached to.",
 		Example: "  holdfast admin policy show photos\n  holdfast admin policy show photos --json | jq .Document > photos.json",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			p, err := fetchPolicy(ctx, s, args[0])
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(p)
-			}
-			var attached []string
-			for i, names := range [][]string{p.Users, p.Groups, p.Roles} {
-				for _, name := range names {
-					attached = append(attached, []string{"user ", "group ", "role "}[i]+name)
-				}
-			}
-			var document bytes.Buffer
-			if err := json.Indent(&document, bytes.TrimSpace(p.Document), "", "  "); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(s.Out, "name         %s\narn          %s\nversion      %s\nattached to  %s\n\n%s\n",
-				p.Name, p.ARN, p.Version, display.OrDash(strings.Join(attached, ", ")), &document)
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		p, err := fetchPolicy(ctx, s, args[0])
+		if err != nil {
 			return err
-		}),
-	}
+		}
+		if s.JSON {
+			return s.PrintJSON(p)
+		}
+		var attached []string
+		for i, names := range [][]string{p.Users, p.Groups, p.Roles} {
+			for _, name := range names {
+				attached = append(attached, []string{"user ", "group ", "role "}[i]+name)
+			}
+		}
+		var document bytes.Buffer
+		if err := json.Indent(&document, bytes.TrimSpace(p.Document), "", "  "); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(s.Out, "name         %s\narn          %s\nversion      %s\nattached to  %s\n\n%s\n",
+			p.Name, p.ARN, p.Version, display.OrDash(strings.Join(attached, ", ")), &document)
+		return err
+	})
 }
 
 func fetchPolicy(ctx context.Context, s *session.Session, name string) (*policyDetails, error) {

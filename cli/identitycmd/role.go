@@ -30,7 +30,7 @@ with a token from an identity provider; see "holdfast admin oidc --help".`, `  h
 }
 
 func newRoleCreateCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "create NAME TRUST-FILE", Short: "Create a role or update its trust policy",
 		Long: `Creates a role with no permissions. TRUST-FILE contains its trust policy in the AWS JSON format. If
 the role already exists, its trust policy is replaced. For example, this policy allows user ann to
@@ -42,24 +42,23 @@ assume the role:
 
 To find a user's ARN, run "holdfast admin user list".`,
 		Example: "  holdfast admin role create backup trust.json",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			document, err := readPolicy(args[1])
-			if err != nil {
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		document, err := readPolicy(args[1])
+		if err != nil {
+			return err
+		}
+		_, created, err := s.Client.CallIAM(ctx, "CreateRole", url.Values{"RoleName": args[:1], "AssumeRolePolicyDocument": {document}})
+		if session.HasCode(err, "EntityAlreadyExists") {
+			if _, _, err := s.Client.CallIAM(ctx, "UpdateAssumeRolePolicy", url.Values{"RoleName": args[:1], "PolicyDocument": {document}}); err != nil {
 				return err
 			}
-			_, created, err := s.Client.CallIAM(ctx, "CreateRole", url.Values{"RoleName": args[:1], "AssumeRolePolicyDocument": {document}})
-			if session.HasCode(err, "EntityAlreadyExists") {
-				if _, _, err := s.Client.CallIAM(ctx, "UpdateAssumeRolePolicy", url.Values{"RoleName": args[:1], "PolicyDocument": {document}}); err != nil {
-					return err
-				}
-				return s.PrintResult(session.IAMFields{"updated": args[0]}, "Role %s now trusts the principals in %s.", args[0], args[1])
-			}
-			if err != nil {
-				return err
-			}
-			return s.PrintResult(session.IAMFields{"created": args[0], "arn": created["Arn"]}, "Created role %s with no permissions. Its ARN is %s.", args[0], created["Arn"])
-		}),
-	}
+			return s.PrintResult(session.IAMFields{"updated": args[0]}, "Role %s now trusts the principals in %s.", args[0], args[1])
+		}
+		if err != nil {
+			return err
+		}
+		return s.PrintResult(session.IAMFields{"created": args[0], "arn": created["Arn"]}, "Created role %s with no permissions. Its ARN is %s.", args[0], created["Arn"])
+	})
 }
 
 // roleDetails is the output of "role show --json". The JSON field names follow the IAM API.
@@ -73,27 +72,26 @@ type roleDetails struct {
 }
 
 func newRoleShowCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "show NAME", Short: "Show a role and its policies", Long: "Shows a role's ARN, its policies, and the trust policy that specifies who can assume it.",
 		Example: "  holdfast admin role show backup",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			r, err := fetchRole(ctx, s, args[0])
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				return s.PrintJSON(r)
-			}
-			seconds, _ := r.MaxSession.Int64()
-			var trust bytes.Buffer
-			if err := json.Indent(&trust, r.Trust, "", "  "); err != nil {
-				return err
-			}
-			_, err = fmt.Fprintf(s.Out, "name      %s\narn       %s\ncreated   %s\nsessions  up to %s\npolicies  %s\n\nTrust policy:\n%s\n", r.Name, r.ARN, r.Created,
-				display.Duration(time.Duration(seconds)*time.Second), display.OrDash(r.formatNames()), trust.String())
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		r, err := fetchRole(ctx, s, args[0])
+		if err != nil {
 			return err
-		}),
-	}
+		}
+		if s.JSON {
+			return s.PrintJSON(r)
+		}
+		seconds, _ := r.MaxSession.Int64()
+		var trust bytes.Buffer
+		if err := json.Indent(&trust, r.Trust, "", "  "); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(s.Out, "name      %s\narn       %s\ncreated   %s\nsessions  up to %s\npolicies  %s\n\nTrust policy:\n%s\n", r.Name, r.ARN, r.Created,
+			display.Duration(time.Duration(seconds)*time.Second), display.OrDash(r.formatNames()), trust.String())
+		return err
+	})
 }
 
 // fetchRole fetches a role and the names of its attached and inline policies from the IAM API.

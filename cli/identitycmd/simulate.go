@@ -15,7 +15,6 @@ import (
 )
 
 func newPolicySimulateCmd(cli *session.CLI) *cobra.Command {
-	var account, user, action, resource string
 	var conditions []string
 	cmd := &cobra.Command{
 		Use: "simulate --user USER --action ACTION --resource BUCKET/KEY", Short: "Show whether a request is allowed, and which statement decides",
@@ -28,28 +27,27 @@ part of the resource after the bucket is the prefix. The exit status is 0 even i
 denied.`,
 		Example: `  holdfast admin policy simulate --user ann --action s3:GetObject --resource photos/cat.jpg
   holdfast admin policy simulate --user role/etl --action s3:ListBucket --resource logs/2026/ --context aws:SourceIp=10.0.0.7`,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			if user, action = strings.TrimSpace(user), strings.TrimSpace(action); user == "" || action == "" {
-				return errors.New("set --user and --action")
-			}
-			if !strings.Contains(action, ":") {
-				action = "s3:" + action
-			}
-			keys, err := encodeConditionKeys(conditions)
-			if err != nil {
-				return err
-			}
-			request := admin.Simulation{Account: account, User: user, Action: action, Resource: resource, Context: keys}
-			return session.Show(ctx, s, admin.Simulate, request, printSimulation)
-		}),
 	}
 	flags := cmd.Flags()
-	flags.StringVar(&user, "user", "", "the caller: user `name`, access key ID, ARN, role/NAME, group/NAME, root or anonymous")
-	flags.StringVar(&account, "account", "", "`name` or ID of the user's account (default: the first account)")
-	flags.StringVar(&action, "action", "", "policy `action`, such as s3:GetObject")
-	flags.StringVar(&resource, "resource", "", "BUCKET, BUCKET/KEY, the name of a master key, or an `ARN`")
+	user := flags.String("user", "", "the caller: user `name`, access key ID, ARN, role/NAME, group/NAME, root or anonymous")
+	account := flags.String("account", "", "`name` or ID of the user's account (default: the first account)")
+	action := flags.String("action", "", "policy `action`, such as s3:GetObject")
+	resource := flags.String("resource", "", "BUCKET, BUCKET/KEY, the name of a master key, or an `ARN`")
 	flags.StringArrayVar(&conditions, "context", nil, "value of a condition key, as `KEY=VALUE`; repeatable")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		if *user, *action = strings.TrimSpace(*user), strings.TrimSpace(*action); *user == "" || *action == "" {
+			return errors.New("set --user and --action")
+		}
+		if !strings.Contains(*action, ":") {
+			*action = "s3:" + *action
+		}
+		keys, err := encodeConditionKeys(conditions)
+		if err != nil {
+			return err
+		}
+		request := admin.Simulation{Account: *account, User: *user, Action: *action, Resource: *resource, Context: keys}
+		return session.Show(ctx, s, admin.Simulate, request, printSimulation)
+	})
 }
 
 // encodeConditionKeys converts KEY=VALUE pairs to the context argument of policy/simulate.

@@ -17,39 +17,37 @@ import (
 // the corresponding IAM parameter in paramNames. On success, the command formats successFormat with
 // the same arguments and prints the result.
 func newIAMActionCmd(cli *session.CLI, use, short, long, example, action, successFormat string, paramNames ...string) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			form, values := url.Values{}, make([]any, len(args))
-			for i, p := range paramNames {
-				form.Set(p, args[i])
-				values[i] = args[i]
-			}
-			if _, _, err := s.Client.CallIAM(ctx, action, form); err != nil {
-				return err
-			}
-			return s.PrintResult(session.IAMFields{"done": fmt.Sprintf(successFormat, values...)}, successFormat, values...)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		form, values := url.Values{}, make([]any, len(args))
+		for i, p := range paramNames {
+			form.Set(p, args[i])
+			values[i] = args[i]
+		}
+		if _, _, err := s.Client.CallIAM(ctx, action, form); err != nil {
+			return err
+		}
+		return s.PrintResult(session.IAMFields{"done": fmt.Sprintf(successFormat, values...)}, successFormat, values...)
+	})
 }
 
 // newIAMListCmd returns a command that calls an IAM list action and prints one table row per
 // result. See iamTable for the format of columns.
 func newIAMListCmd(cli *session.CLI, use, short, long, example, action string, paramNames, columns []string) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: use, Short: short, Long: long, Example: "  holdfast admin " + example,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			form := url.Values{}
-			for i, p := range paramNames {
-				form.Set(p, args[i])
-			}
-			members, _, err := s.Client.CallIAM(ctx, action, form)
-			if err != nil {
-				return err
-			}
-			return s.Print(append([]session.IAMFields{}, members...), func() { iamTable(members, columns).Print(s.Out) })
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		form := url.Values{}
+		for i, p := range paramNames {
+			form.Set(p, args[i])
+		}
+		members, _, err := s.Client.CallIAM(ctx, action, form)
+		if err != nil {
+			return err
+		}
+		return s.Print(append([]session.IAMFields{}, members...), func() { iamTable(members, columns).Print(s.Out) })
+	})
 }
 
 // iamTable returns a table with one row per member. Each element of columns has the form
@@ -85,23 +83,21 @@ use --force to remove them first. Objects that the user uploaded are kept.`, "re
 
 // newIAMDeleteCmd returns a command that deletes a user or a role.
 func newIAMDeleteCmd(cli *session.CLI, noun, example, kind, long, forceHelp string, deps []iamDependency) *cobra.Command {
-	var force bool
 	cmd := &cobra.Command{
 		Use: "delete NAME", Short: "Delete a " + noun, Long: long, Example: "  holdfast admin " + noun + " delete " + example + " --force",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if force {
-				if err := removeDependencies(ctx, s, kind+"Name", args[0], deps); err != nil {
-					return err
-				}
-			}
-			if _, _, err := s.Client.CallIAM(ctx, "Delete"+kind, url.Values{kind + "Name": args}); err != nil {
+	}
+	force := cmdline.Bool(cmd, "force", forceHelp)
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		if *force {
+			if err := removeDependencies(ctx, s, kind+"Name", args[0], deps); err != nil {
 				return err
 			}
-			return s.PrintResult(session.IAMFields{"deleted": args[0]}, "Deleted %s %s.", noun, args[0])
-		}),
-	}
-	cmdline.BoolVar(cmd.Flags(), &force, "force", false, forceHelp)
-	return cmd
+		}
+		if _, _, err := s.Client.CallIAM(ctx, "Delete"+kind, url.Values{kind + "Name": args}); err != nil {
+			return err
+		}
+		return s.PrintResult(session.IAMFields{"deleted": args[0]}, "Deleted %s %s.", noun, args[0])
+	})
 }
 
 // iamDependency describes a kind of resource that must be removed before a user or role can be

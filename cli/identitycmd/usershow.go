@@ -67,17 +67,16 @@ type userGroup struct {
 var errEmptyUserName = errors.New("the user name is empty")
 
 func newUserShowCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: "show NAME", Short: "Show a user's policies, groups and access keys", Example: "  holdfast admin user show ann",
 		Long: "Shows a user's policies, groups and access keys. Secret keys are not shown. A user is enabled if at\nleast one access key is active.",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			u, err := fetchUser(ctx, s, args[0])
-			if err != nil {
-				return err
-			}
-			return s.Print(u, func() { printUser(s, u) })
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		u, err := fetchUser(ctx, s, args[0])
+		if err != nil {
+			return err
+		}
+		return s.Print(u, func() { printUser(s, u) })
+	})
 }
 
 func fetchUser(ctx context.Context, s *session.Session, name string) (*userDetails, error) {
@@ -153,35 +152,34 @@ nodes within 2 seconds.`)
 }
 
 func newUserToggleCmd(cli *session.CLI, verb, status, short, long string) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use: verb + " NAME", Short: short, Long: long, Example: "  holdfast admin user " + verb + " ann",
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
-			if args[0] == "" {
-				return errEmptyUserName
-			}
-			_, _, err := s.Client.CallIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args, "AllKeys": {"true"}, "Status": {status}})
-			var apiErr *session.APIError
-			if errors.As(err, &apiErr) && apiErr.Code == "ValidationError" && strings.Contains(strings.ToLower(apiErr.Message), "accesskeyid") {
-				return fmt.Errorf(`the node's release cannot %[1]s users; use "holdfast admin key %[1]s" for each key`, verb)
-			}
-			if err != nil {
-				return err
-			}
-			keys, _, err := s.Client.CallIAM(ctx, "ListAccessKeys", url.Values{"UserName": args})
-			if err != nil {
-				return err
-			}
-			active := countActiveKeys(keys)
-			result := map[string]any{"user": args[0], "keys": len(keys), "active_keys": active}
-			switch {
-			case len(keys) == 0:
-				return s.PrintResult(result, "User %s has no access keys to %s.", args[0], verb)
-			case status == "Inactive":
-				return s.PrintResult(result, "Disabled user %s. Existing role sessions remain valid until they expire.", args[0])
-			case active == 0:
-				return s.PrintResult(result, `User %s has only keys that have expired or were disabled individually. Use "holdfast admin key enable" or create a new key.`, args[0])
-			}
-			return s.PrintResult(result, "Enabled user %s with %d of %s.", args[0], active, display.Plural(len(keys), "access key"))
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		if args[0] == "" {
+			return errEmptyUserName
+		}
+		_, _, err := s.Client.CallIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args, "AllKeys": {"true"}, "Status": {status}})
+		var apiErr *session.APIError
+		if errors.As(err, &apiErr) && apiErr.Code == "ValidationError" && strings.Contains(strings.ToLower(apiErr.Message), "accesskeyid") {
+			return fmt.Errorf(`the node's release cannot %[1]s users; use "holdfast admin key %[1]s" for each key`, verb)
+		}
+		if err != nil {
+			return err
+		}
+		keys, _, err := s.Client.CallIAM(ctx, "ListAccessKeys", url.Values{"UserName": args})
+		if err != nil {
+			return err
+		}
+		active := countActiveKeys(keys)
+		result := map[string]any{"user": args[0], "keys": len(keys), "active_keys": active}
+		switch {
+		case len(keys) == 0:
+			return s.PrintResult(result, "User %s has no access keys to %s.", args[0], verb)
+		case status == "Inactive":
+			return s.PrintResult(result, "Disabled user %s. Existing role sessions remain valid until they expire.", args[0])
+		case active == 0:
+			return s.PrintResult(result, `User %s has only keys that have expired or were disabled individually. Use "holdfast admin key enable" or create a new key.`, args[0])
+		}
+		return s.PrintResult(result, "Enabled user %s with %d of %s.", args[0], active, display.Plural(len(keys), "access key"))
+	})
 }

@@ -98,6 +98,12 @@ func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []stri
 	}
 }
 
+// Command makes cmd call run with a session, as described for WithSession, and returns cmd.
+func (cli *CLI) Command(cmd *cobra.Command, run func(ctx context.Context, s *Session, args []string) error) *cobra.Command {
+	cmd.RunE = cli.WithSession(run)
+	return cmd
+}
+
 // PrintJSON prints v as one line of JSON.
 func (s *Session) PrintJSON(v any) error { return json.NewEncoder(s.Out).Encode(v) }
 
