@@ -37,16 +37,20 @@ func (s *server) newAccessStore() (*access.Store, error) {
 // newS3Server creates the S3 API server, including the supported subset of MinIO's admin API.
 func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, names kms.Names, operator *operations.Operator, replication *replicationService) (*s3.Server, error) {
 	minio, err := minioadmin.New(minioadmin.Config{
-		Credentials: accessStore.Lookup, Users: accessStore, Buckets: engine, Cluster: operator, Traces: operator, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
+		Credentials: accessStore.Lookup, Users: accessStore, Buckets: engine, Cluster: operator, Traces: operator,
+		Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
 		RootAccessKey: s.cfg.Root.User, ClientInfo: func(r *http.Request) (string, bool) { return s.api.Load().Client(r) },
 	})
 	if err != nil {
 		return nil, err
 	}
 	return s3.New(s3.Config{
-		Engine: engine, Credentials: accessStore.Lookup, Region: s.cfg.Region, KMSNames: names, Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
-		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2, BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
-		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership, Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,
+		Engine: engine, Credentials: accessStore.Lookup, Region: s.cfg.Region, KMSNames: names,
+		Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
+		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2,
+		BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
+		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership,
+		Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,
 		Traces: &s.frontend.traces, LastMetadataBackup: s.backups.LastObjectBackup,
 		ImportingBuckets: func(ctx context.Context) ([]string, error) { return importer.UnfinishedBuckets(ctx, s.core.meta) },
 	})
@@ -79,7 +83,8 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 
 // newBootstrap creates the component that applies the --bootstrap file.
 func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
-	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region), Users: accessStore, Quotas: engine, Explain: ExplainPermissionError, Logger: s.cfg.Logger}
+	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region),
+		Users: accessStore, Quotas: engine, Explain: ExplainPermissionError, Logger: s.cfg.Logger}
 	a.Metadata, a.Node = s.core.meta, standaloneNodeID(s.core.storage.cluster)
 	if s.network != nil {
 		a.Node = s.network.self.ID

@@ -138,7 +138,8 @@ func errorResponse(err error) (status int, code, message string) {
 	case kind.InvalidArgument:
 		return http.StatusBadRequest, operations.CodeInvalid, err.Error()
 	case kind.Unavailable, kind.NotLeader, kind.Timeout, kind.Canceled, kind.Full:
-		return http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. The operation may or may not have been applied, and is safe to retry: " + err.Error()
+		return http.StatusServiceUnavailable, "ServiceUnavailable",
+			"The cluster is temporarily unavailable. The operation may or may not have been applied, and is safe to retry: " + err.Error()
 	}
 	if errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled) {
 		return http.StatusServiceUnavailable, "ServiceUnavailable", "The request timed out. The operation may or may not have been applied, and is safe to retry."

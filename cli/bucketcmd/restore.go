@@ -90,7 +90,8 @@ func restoreBucket(ctx context.Context, s *session.Session, bucket string, flags
 	case flags.parallel < 1:
 		return errors.New("--parallel must be at least 1")
 	}
-	cfg := restore.Config{Bucket: bucket, Prefix: flags.prefix, RestoreTime: to, KeepNew: flags.keepNew, DryRun: flags.dryRun, Concurrency: flags.parallel, Now: time.Now}
+	cfg := restore.Config{Bucket: bucket, Prefix: flags.prefix, RestoreTime: to,
+		KeepNew: flags.keepNew, DryRun: flags.dryRun, Concurrency: flags.parallel, Now: time.Now}
 	for _, path := range flags.keys {
 		key, err := local.LoadCustomerKey(path)
 		if err != nil {

@@ -135,7 +135,8 @@ func fetchUsageRows(ctx context.Context, s *session.Session, prefix string) ([]U
 	err = forEachBucketUsage(ctx, s, prefix, false, func(b *admin.OwnedUsage) {
 		owner := owners[b.Owner]
 		rows = append(rows, UsageRow{
-			Bucket: b.Name, Account: owner.Name, AccountID: owner.ID, Objects: b.Objects, Versions: b.Versions, DeleteMarkers: b.DeleteMarkers, Bytes: b.Bytes, Quota: b.Quota,
+			Bucket: b.Name, Account: owner.Name, AccountID: owner.ID, Objects: b.Objects,
+			Versions: b.Versions, DeleteMarkers: b.DeleteMarkers, Bytes: b.Bytes, Quota: b.Quota,
 			UploadBytes: b.UploadBytes,
 		})
 	})
@@ -181,7 +182,8 @@ func printUsageTable(s *session.Session, rows []UsageRow, byAccount bool) {
 		if r.Quota > 0 {
 			quota = display.Bytes(r.Quota)
 		}
-		t.AddRow(name(r), r.Account, display.Count(r.Objects), display.Count(r.Versions), display.Count(r.DeleteMarkers), display.Bytes(r.Bytes), formatGrowth(r.Growth), quota,
+		t.AddRow(name(r), r.Account, display.Count(r.Objects), display.Count(r.Versions),
+			display.Count(r.DeleteMarkers), display.Bytes(r.Bytes), formatGrowth(r.Growth), quota,
 			display.Bytes(r.UploadBytes))
 		sum.add(r)
 	}
@@ -189,7 +191,8 @@ func printUsageTable(s *session.Session, rows []UsageRow, byAccount bool) {
 	if byAccount {
 		total = strconv.Itoa(sum.Buckets)
 	}
-	t.AddRow(total, "all", display.Count(sum.Objects), display.Count(sum.Versions), display.Count(sum.DeleteMarkers), display.Bytes(sum.Bytes), "", "", display.Bytes(sum.UploadBytes))
+	t.AddRow(total, "all", display.Count(sum.Objects), display.Count(sum.Versions),
+		display.Count(sum.DeleteMarkers), display.Bytes(sum.Bytes), "", "", display.Bytes(sum.UploadBytes))
 	t.Print(s.Out)
 }
 
@@ -204,7 +207,8 @@ func writeUsageCSV(s *session.Session, rows []UsageRow, byAccount bool) error {
 		if byAccount {
 			name = strconv.Itoa(r.Buckets)
 		}
-		records = append(records, []string{escapeCSVFormula(name), escapeCSVFormula(r.Account), r.AccountID, decimal(r.Objects), decimal(r.Versions), decimal(r.DeleteMarkers), decimal(r.Bytes), decimal(r.Quota), decimal(r.UploadBytes)})
+		records = append(records, []string{escapeCSVFormula(name), escapeCSVFormula(r.Account), r.AccountID, decimal(r.Objects),
+			decimal(r.Versions), decimal(r.DeleteMarkers), decimal(r.Bytes), decimal(r.Quota), decimal(r.UploadBytes)})
 	}
 	return csv.NewWriter(s.Out).WriteAll(records)
 }

@@ -131,7 +131,8 @@ func userDisplayName(u *admin.UserUsage) (name, account string) {
 func writeUserCSV(s *session.Session, rows []UserUsageRow) error {
 	records := [][]string{{"user", "user_id", "account", "account_id", "buckets", "objects", "versions", "bytes"}}
 	for _, r := range rows {
-		records = append(records, []string{escapeCSVFormula(r.User), escapeCSVFormula(r.UserID), escapeCSVFormula(r.Account), r.AccountID, strconv.Itoa(r.Buckets), decimal(r.Objects), decimal(r.Versions), decimal(r.Bytes)})
+		records = append(records, []string{escapeCSVFormula(r.User), escapeCSVFormula(r.UserID), escapeCSVFormula(r.Account),
+			r.AccountID, strconv.Itoa(r.Buckets), decimal(r.Objects), decimal(r.Versions), decimal(r.Bytes)})
 	}
 	return csv.NewWriter(s.Out).WriteAll(records)
 }

@@ -281,7 +281,8 @@ func (d *drainTracker) formatProgress(st *operations.Status, progress *DrainProg
 	case progress.ShardsLeft == 0 && progress.ReplicasLeft == 0:
 		return "all data has been moved; checking for remaining references"
 	}
-	text := fmt.Sprintf("%s (%s) and %s to move", display.Plural(progress.ShardsLeft, "shard"), display.Bytes(progress.BytesLeft), display.Plural(progress.ReplicasLeft, "metadata replica"))
+	text := fmt.Sprintf("%s (%s) and %s to move", display.Plural(progress.ShardsLeft, "shard"),
+		display.Bytes(progress.BytesLeft), display.Plural(progress.ReplicasLeft, "metadata replica"))
 	// WaitingShards counts the blocked shards of the whole cluster. Subtract the shards that may be
 	// on other drives, which gives a lower bound for this drain.
 	if waiting := st.Rebalance.WaitingShards - max(0, st.Rebalance.LeftShards-progress.ShardsLeft); waiting > 0 {

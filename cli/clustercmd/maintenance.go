@@ -128,7 +128,8 @@ func printRebalance(w io.Writer, s *operations.Status) error {
 	if total := r.MovedBytes + r.LeftBytes; r.LeftShards > 0 && total > 0 {
 		line("Done", fmt.Sprintf("%.0f%%: %s of %s", 100*float64(r.MovedBytes)/float64(total), display.Bytes(r.MovedBytes), display.Bytes(total)))
 	}
-	moved := fmt.Sprintf("%s (%s) and %s", display.Plural(r.MovedShards, "shard"), display.Bytes(r.MovedBytes), display.Plural(r.MovedReplicas, "metadata replica"))
+	moved := fmt.Sprintf("%s (%s) and %s", display.Plural(r.MovedShards, "shard"),
+		display.Bytes(r.MovedBytes), display.Plural(r.MovedReplicas, "metadata replica"))
 	if r.LeastBytes > 0 {
 		moved += fmt.Sprintf("; the minimum for this change is %s", display.Bytes(r.LeastBytes))
 	}

@@ -81,7 +81,8 @@ func printRepair(w io.Writer, s *operations.Status) error {
 	}
 	line("Rebuilt", rebuilt)
 	line("Rate limit", formatRepairLimit(r.LimitPerNode))
-	line("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed", display.Plural(r.Reclaimed, "object"), display.Count(r.Garbage), display.Plural(r.Orphans, "orphan shard")))
+	line("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed",
+		display.Plural(r.Reclaimed, "object"), display.Count(r.Garbage), display.Plural(r.Orphans, "orphan shard")))
 	line("Wait", display.Duration(time.Duration(r.AfterSeconds)*time.Second)+" until the data of an unreachable drive is rebuilt")
 	if len(r.Waiting) > 0 {
 		fmt.Fprintf(w, "\nUnreachable drives\n")

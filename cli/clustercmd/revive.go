@@ -113,7 +113,8 @@ A recovery without them would lose the changes that they still hold. Stop their 
 }
 
 func printLostGroups(w *display.Screen, report *revive.LossReport) {
-	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n", len(report.Lost), report.Groups, display.Plural(int64(report.Drives), "drive"))
+	fmt.Fprintf(w, "%d of %d metadata groups have lost quorum and are unavailable. %s responded.\n\n",
+		len(report.Lost), report.Groups, display.Plural(int64(report.Drives), "drive"))
 	t := display.NewTable("MISSING DRIVE", "NODE", "PATH")
 	for _, d := range report.Missing {
 		t.AddRow(d.ID.String(), cmp.Or(d.Node, "-"), cmp.Or(d.Path, "-"))

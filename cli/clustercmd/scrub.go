@@ -208,7 +208,8 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 	case status.Paused:
 		return `PAUSED; run "holdfast admin scrub resume" to continue` + findings
 	case status.Running && status.Total > 0:
-		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", display.Count(status.Done), display.Count(status.Total), min(99, 100*float64(status.Done)/float64(status.Total))) + findings
+		return fmt.Sprintf("running: %s of about %s shards, %.0f%%", display.Count(status.Done),
+			display.Count(status.Total), min(99, 100*float64(status.Done)/float64(status.Total))) + findings
 	case status.Running:
 		return "running" + findings
 	case status.Incomplete:

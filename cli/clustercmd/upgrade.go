@@ -33,7 +33,7 @@ Until then, you can roll back any node to the old version. To finish the upgrade
 was upgraded.`,
 		`  until holdfast admin upgrade status; do sleep 5; done
   holdfast admin upgrade finish`,
-		&cobra.Command{
+		cli.Command(&cobra.Command{
 			Use:   "status",
 			Short: "Show each node's version, the next step, and whether it is safe to stop a node",
 			Long: `Shows each node's version and supported protocol levels, the next step, and whether it is safe to
@@ -42,20 +42,19 @@ stop a node now.
 Exit status: 0 if you can stop any one node now; 1 if you cannot, or if no node responds.`,
 			Example: `  holdfast admin upgrade status
   holdfast admin upgrade status --json | jq -r .step`,
-			RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-				u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
-				if err != nil {
-					return err
-				}
-				if err := s.Print(&u, func() { printUpgradeStatus(s.Out, &u) }); err != nil {
-					return err
-				}
-				if !u.MayStop {
-					return errUnsafeToStop
-				}
-				return nil
-			}),
-		}, cli.Command(&cobra.Command{
+		}, func(ctx context.Context, s *session.Session, _ []string) error {
+			u, err := admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
+			if err != nil {
+				return err
+			}
+			if err := s.Print(&u, func() { printUpgradeStatus(s.Out, &u) }); err != nil {
+				return err
+			}
+			if !u.MayStop {
+				return errUnsafeToStop
+			}
+			return nil
+		}), cli.Command(&cobra.Command{
 			Use:   "finish",
 			Short: "Enable the new version's features; nodes cannot be rolled back afterward",
 			Long: `Raises the cluster's protocol level to the highest level that all nodes support. From then on, nodes

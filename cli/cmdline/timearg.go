@@ -37,7 +37,8 @@ const (
 
 // dateLayouts lists the accepted formats for a date. Dates such as 01/02/2026 are omitted, because
 // the order of day and month differs between countries.
-var dateLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006", "2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006", "2/Jan/2006"}
+var dateLayouts = []string{"2006-1-2", "2006/1/2", "2006.1.2", "20060102", "2.1.2006",
+	"2 Jan 2006", "2 January 2006", "Jan 2 2006", "January 2 2006", "2/Jan/2006"}
 
 var errTimeSyntax = errors.New("invalid time; use a format such as 2026-12-24, 2026-12-24 18:00, 2026-12-24T18:00:00Z, yesterday, or 2d (two days ago)")
 
@@ -178,7 +179,8 @@ func applyZone(wall time.Time, zone string, local *time.Location) (time.Time, er
 	case 1:
 		return all[0], nil
 	default:
-		return time.Time{}, fmt.Errorf("ambiguous local time at a daylight saving time transition; add the UTC offset %s or %s", all[0].Format("-07:00"), all[1].Format("-07:00"))
+		return time.Time{}, fmt.Errorf("ambiguous local time at a daylight saving time transition; add the UTC offset %s or %s",
+			all[0].Format("-07:00"), all[1].Format("-07:00"))
 	}
 }
 

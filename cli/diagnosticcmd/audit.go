@@ -205,7 +205,8 @@ func printAuditEntries(s *session.Session, page *operations.AuditPage, keyPrefix
 			if o.Error == "AccessDenied" && e.MissingAction != "" {
 				result += " (" + e.MissingAction + ")"
 			}
-			t.AddRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name, display.Printable(name), version, result, formatRequestDuration(e.API), e.RemoteHost, e.Node)
+			t.AddRow(e.Time.Local().Format(time.DateTime), cmp.Or(e.Account, "-"), e.Caller(), e.API.Name,
+				display.Printable(name), version, result, formatRequestDuration(e.API), e.RemoteHost, e.Node)
 		}
 	}
 	if len(page.Lines) > 0 {

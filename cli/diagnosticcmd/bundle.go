@@ -106,7 +106,8 @@ func writeBundle(ctx context.Context, s *session.Session, path string, profileTi
 	if manifest.StatusError != "" {
 		fmt.Fprintln(s.Out, display.Printable("Missing: status: "+manifest.StatusError))
 	}
-	fmt.Fprintf(s.Out, "Wrote %s (%s) with %d of %s.\n", display.Printable(archive.path), display.Bytes(archive.size), collected, display.Plural(len(manifest.Nodes), "node"))
+	fmt.Fprintf(s.Out, "Wrote %s (%s) with %d of %s.\n", display.Printable(archive.path),
+		display.Bytes(archive.size), collected, display.Plural(len(manifest.Nodes), "node"))
 	return nil
 }
 

@@ -85,7 +85,8 @@ func showRecentRequests(ctx context.Context, s *session.Session, o *traceOptions
 		for i := range found.Requests {
 			fmt.Fprintln(w, formatTraceEntry(&found.Requests[i]))
 		}
-		fmt.Fprintf(s.Prompt.Out, "%s. Nodes retain only a few slow and failed requests for every 10 seconds of the last hour.\n", display.Plural(len(found.Requests), "request"))
+		fmt.Fprintf(s.Prompt.Out, "%s. Nodes retain only a few slow and failed requests for every 10 seconds of the last hour.\n",
+			display.Plural(len(found.Requests), "request"))
 		if found.More {
 			fmt.Fprintln(s.Prompt.Out, "Older requests were omitted; add a filter to see them.")
 		}

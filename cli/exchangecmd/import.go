@@ -106,7 +106,8 @@ func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err 
 
 func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
-		Use: "list", Short: "List the import sources", Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list",
+		Use: "list", Short: "List the import sources",
+		Long: "Lists the import sources with their URLs and access keys.", Example: "  holdfast admin import source list",
 	}, func(ctx context.Context, s *session.Session, _ []string) error {
 		return session.Show(ctx, s, admin.ListImportSources, admin.None{}, func(w *display.Screen, all []importer.Source) {
 			t := display.NewTable("NAME", "URL", "ACCESS KEY", "ADDED")

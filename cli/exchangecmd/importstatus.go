@@ -120,7 +120,8 @@ func printImport(w *display.Screen, st *importer.Status, estimator *display.Rate
 			customer, atSource = m.Remaining.Customer, display.Count(m.Remaining.Versions)
 			left += m.Remaining.Bytes
 		}
-		t.AddRow(m.Bucket, fmt.Sprint(m.Current.Number), display.Count(m.Versions), display.Bytes(m.Bytes), done, display.Count(m.Current.Failed), atSource, display.Count(customer), display.OrDash(m.WaitReason))
+		t.AddRow(m.Bucket, fmt.Sprint(m.Current.Number), display.Count(m.Versions), display.Bytes(m.Bytes),
+			done, display.Count(m.Current.Failed), atSource, display.Count(customer), display.OrDash(m.WaitReason))
 	}
 	fmt.Fprintf(w, "%s: %s, %s copied", st.Source, state, display.Bytes(bytes))
 	if estimator != nil {

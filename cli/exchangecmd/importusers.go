@@ -97,7 +97,8 @@ func formatImportedCounts(imported *importer.ImportedUsers) string {
 			more = append(more, display.Plural(m.n, m.what)+", ")
 		}
 	}
-	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", display.Plural(imported.Users, "user"), display.Plural(imported.Groups, "group"), formatPolicyCount(imported.Policies), display.Plural(imported.AccessKeys, "access key"))
+	return strings.Join(more, "") + fmt.Sprintf("%s, %s, %s and %s", display.Plural(imported.Users, "user"),
+		display.Plural(imported.Groups, "group"), formatPolicyCount(imported.Policies), display.Plural(imported.AccessKeys, "access key"))
 }
 
 func formatPolicyCount(n int) string {

@@ -101,7 +101,8 @@ func formatVerifyResult(st *importer.Status) string {
 		}
 	}
 	text := fmt.Sprintf("Compared %s versions in %s: %s had their tags or locks updated, %s are missing, %s keys differ.\n",
-		display.Count(all.Seen), display.Plural(len(st.BucketStates), "bucket"), display.Count(all.Updated), display.Count(all.Missing), display.Count(all.Failed)) + settings.summary()
+		display.Count(all.Seen), display.Plural(len(st.BucketStates), "bucket"), display.Count(all.Updated),
+		display.Count(all.Missing), display.Count(all.Failed)) + settings.summary()
 	if len(st.Unselected) > 0 {
 		text += fmt.Sprintf("Source buckets that were not imported: %s.\n", display.Printable(strings.Join(st.Unselected, ", ")))
 	}

@@ -32,7 +32,8 @@ there is only one target, you can also use arn:aws:s3:::BUCKET.`,
 
 func newReplicationTargetCmd(cli *session.CLI) *cobra.Command {
 	return cmdline.Group("target", "Add, test and remove replication targets", "Adds, tests and removes the stores that buckets are replicated to.",
-		"  holdfast admin replication target test dr", newReplicationTargetAddCmd(cli), newTargetTestCmd(cli), newTargetAllowCmd(cli), newTargetDenyCmd(cli), newTargetRemoveCmd(cli))
+		"  holdfast admin replication target test dr", newReplicationTargetAddCmd(cli),
+		newTargetTestCmd(cli), newTargetAllowCmd(cli), newTargetDenyCmd(cli), newTargetRemoveCmd(cli))
 }
 
 func newReplicationTargetAddCmd(cli *session.CLI) *cobra.Command {

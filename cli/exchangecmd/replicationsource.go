@@ -62,7 +62,8 @@ source rotate the SSE-C keys of versions that were written in this cluster.`,
 
 func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
-		Use: "list", Short: "List the clusters that can replicate to this cluster", Long: "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
+		Use: "list", Short: "List the clusters that can replicate to this cluster",
+		Long:    "Lists the sources and their buckets, and any clusters that were rejected in the last hour.",
 		Example: "  holdfast admin replication source list",
 	}, func(ctx context.Context, s *session.Session, _ []string) error {
 		return session.Show(ctx, s, admin.ListSources, admin.None{}, func(w *display.Screen, all admin.SourceList) {
@@ -78,7 +79,8 @@ func newReplicationSourceListCmd(cli *session.CLI) *cobra.Command {
 
 func newReplicationSourceRemoveCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
-		Use: "remove NAME", Short: "Stop accepting replicas from a cluster", Long: "Deletes a source and its credentials. Objects that it has already replicated are kept.",
+		Use: "remove NAME", Short: "Stop accepting replicas from a cluster",
+		Long:    "Deletes a source and its credentials. Objects that it has already replicated are kept.",
 		Example: "  holdfast admin replication source remove home",
 	}, func(ctx context.Context, s *session.Session, args []string) error {
 		return session.Report(ctx, s, admin.RemoveSource, admin.SourceRef{Source: args[0]}, func(map[string]string) string {

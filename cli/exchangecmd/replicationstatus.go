@@ -83,7 +83,8 @@ func countReplicatedVersions(ctx context.Context, s *session.Session, bucket str
 			return sum, nil
 		}
 		if rate, ok := p.Observe(time.Now(), -sum.Versions); ok && !s.JSON {
-			fmt.Fprintf(s.Out, "%s: %s of %s versions counted, %s left\n", bucket, display.Count(sum.Versions), display.Count(sum.Total), display.Duration(display.EstimateTimeLeft(max(0, sum.Total-sum.Versions), rate)))
+			fmt.Fprintf(s.Out, "%s: %s of %s versions counted, %s left\n", bucket, display.Count(sum.Versions),
+				display.Count(sum.Total), display.Duration(display.EstimateTimeLeft(max(0, sum.Total-sum.Versions), rate)))
 		}
 	}
 }
@@ -96,7 +97,8 @@ const maxShownFailures = 20
 func printVersionCounts(s *session.Session, tallies []*replicator.Tally) {
 	t := display.NewTable("BUCKET", ">VERSIONS", ">REPLICATED", ">WAITING", ">FAILED", ">SSE-C", ">NO RULE")
 	for _, b := range tallies {
-		t.AddRow(b.Bucket, display.Count(b.Versions), display.Count(b.Arrived), display.Count(b.Waiting), display.Count(b.Failed), display.Count(b.SSEC), display.Count(b.Uncovered))
+		t.AddRow(b.Bucket, display.Count(b.Versions), display.Count(b.Arrived), display.Count(b.Waiting),
+			display.Count(b.Failed), display.Count(b.SSEC), display.Count(b.Uncovered))
 	}
 	fmt.Fprintln(s.Out)
 	t.Print(s.Out)

@@ -29,7 +29,8 @@ use a target, unless you grant access to other accounts with "holdfast admin tar
   holdfast admin target list
   holdfast admin target status orders
   holdfast admin target remove orders`,
-		newTargetAddCmd(cli), newTargetListCmd(cli), newTargetStatusCmd(cli), newTargetTestCmd(cli), newTargetAllowCmd(cli), newTargetDenyCmd(cli), newTargetRemoveCmd(cli))
+		newTargetAddCmd(cli), newTargetListCmd(cli), newTargetStatusCmd(cli), newTargetTestCmd(cli),
+		newTargetAllowCmd(cli), newTargetDenyCmd(cli), newTargetRemoveCmd(cli))
 }
 
 // targetFiles holds the paths of a target's credentials and TLS files.

@@ -28,9 +28,12 @@ func newOIDCCmd(cli *session.CLI) *cobra.Command {
 these users can assume the role. Create roles with "holdfast admin role". See docs/oidc.md for a
 step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
   holdfast admin oidc test token.jwt`,
-		newIAMListCmd(cli, "list", "List the identity providers", "Lists the identity providers of the account.", "oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
-		newIAMActionCmd(cli, "create ISSUER CLIENT-ID", "Register an identity provider", "Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
-			"oidc create https://id.example.com/realms/staff holdfast", "CreateOpenIDConnectProvider", "Registered %s with client ID %s.", "Url", "ClientIDList.member.1"),
+		newIAMListCmd(cli, "list", "List the identity providers", "Lists the identity providers of the account.",
+			"oidc list", "ListOpenIDConnectProviders", nil, []string{"ARN=Arn"}),
+		newIAMActionCmd(cli, "create ISSUER CLIENT-ID", "Register an identity provider",
+			"Registers an identity provider. Its tokens are accepted if they were issued for CLIENT-ID.",
+			"oidc create https://id.example.com/realms/staff holdfast", "CreateOpenIDConnectProvider",
+			"Registered %s with client ID %s.", "Url", "ClientIDList.member.1"),
 		newIAMActionCmd(cli, "delete ARN", "Delete an identity provider", "Deletes an identity provider. Its users can no longer sign in, but existing sessions remain valid\nuntil they expire.",
 			"oidc delete arn:aws:iam::123456789012:oidc-provider/id.example.com/realms/staff", "DeleteOpenIDConnectProvider", "Deleted %s.", "OpenIDConnectProviderArn"),
 		newOIDCTestCmd(cli))
@@ -105,14 +108,16 @@ func printTokenTest(s *session.Session, result *admin.TokenTest) error {
 		}
 		fmt.Fprintf(&denied, "  %s\n", r.Role)
 		for _, m := range r.Failed {
-			fmt.Fprintf(&denied, "    statement %d, %s %s: the policy requires %s, the token has %s\n", m.Statement, m.Operator, m.Key, formatQuotedList(m.Want), formatQuotedList(m.Have))
+			fmt.Fprintf(&denied, "    statement %d, %s %s: the policy requires %s, the token has %s\n",
+				m.Statement, m.Operator, m.Key, formatQuotedList(m.Want), formatQuotedList(m.Have))
 		}
 		if r.Reason != "" {
 			fmt.Fprintf(&denied, "    %s\n", display.Printable(r.Reason))
 		}
 	}
 	err := s.Print(result, func() {
-		fmt.Fprintf(s.Out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", result.Issuer, strconv.Quote(result.Subject), formatQuotedList(result.Audience), display.Timestamp(result.Expires))
+		fmt.Fprintf(s.Out, "issuer    %s\nuser      %s\naudience  %s\nexpires   %s\n", result.Issuer,
+			strconv.Quote(result.Subject), formatQuotedList(result.Audience), display.Timestamp(result.Expires))
 		if len(result.Policies) > 0 {
 			fmt.Fprintf(s.Out, "policies  %s, listed by the token\n", display.Printable(strings.Join(result.Policies, ", ")))
 		}

@@ -22,7 +22,8 @@ func newAccessKeyCmd(cli *session.CLI) *cobra.Command {
 	return cmdline.Group("key", "Manage users' access keys", "Manages the access keys that users sign requests with. A user can have two keys, so that you can\nrotate them without downtime.",
 		`  holdfast admin key create ann
   holdfast admin key disable ann AKIA…`,
-		withRootFlag(cli, newIAMListCmd(cli, "list USER", "List a user's keys", "Lists the access keys of a user, or of the account's root user with --root. Secret keys are not\nshown. OWN POLICY (HasPolicy in JSON) shows whether the key is further restricted by its own policy.", "key list ann", "ListAccessKeys", []string{"UserName"},
+		withRootFlag(cli, newIAMListCmd(cli, "list USER", "List a user's keys",
+			"Lists the access keys of a user, or of the account's root user with --root. Secret keys are not\nshown. OWN POLICY (HasPolicy in JSON) shows whether the key is further restricted by its own policy.", "key list ann", "ListAccessKeys", []string{"UserName"},
 			accessKeyColumns)),
 		newKeyCreateCmd(cli),
 		withRootFlag(cli, newKeyToggleCmd(cli, "disable", "Inactive", "Disable a key: reject requests signed with it")),
@@ -67,7 +68,8 @@ func newKeyToggleCmd(cli *session.CLI, verb, status, short string) *cobra.Comman
 		if _, _, err := s.Client.CallIAM(ctx, "UpdateAccessKey", url.Values{"UserName": args[:1], "AccessKeyId": args[1:], "Status": {status}}); err != nil {
 			return err
 		}
-		return s.PrintResult(session.IAMFields{"access_key": args[1], "status": status}, "Key %s of %s is now %s.", args[1], formatKeyOwner(args[0]), strings.ToLower(status))
+		return s.PrintResult(session.IAMFields{"access_key": args[1], "status": status},
+			"Key %s of %s is now %s.", args[1], formatKeyOwner(args[0]), strings.ToLower(status))
 	})
 }
 
@@ -83,7 +85,8 @@ The built-in policies ClusterViewer and ClusterOperator make administrators; onl
 		newPolicyAttachmentCmd(cli, "attach", "Attach a policy to a user, a group or a role", "Attach", "now has"),
 		newPolicyAttachmentCmd(cli, "detach", "Detach a policy from a user, a group or a role", "Detach", "no longer has"),
 		cli.Command(&cobra.Command{
-			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.", Example: "  holdfast admin policy delete photos",
+			Use: "delete NAME", Short: "Delete a policy", Long: "Deletes a policy. Fails if it is still attached to a user, group or role.",
+			Example: "  holdfast admin policy delete photos",
 		}, func(ctx context.Context, s *session.Session, args []string) error {
 			arn, err := resolvePolicyARN(ctx, s, args[0])
 			if err == nil {

@@ -23,7 +23,8 @@ Users of the account assume a role with "aws sts assume-role". Pods and external
 with a token from an identity provider; see "holdfast admin oidc --help".`, `  holdfast admin role create backup trust.json
   holdfast admin policy attach AmazonS3ReadOnlyAccess --role backup
   holdfast admin role show backup`,
-		newIAMListCmd(cli, "list", "List the roles", "Lists the roles by name.", "role list", "ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
+		newIAMListCmd(cli, "list", "List the roles", "Lists the roles by name.", "role list",
+			"ListRoles", nil, []string{"NAME=RoleName", "ARN=Arn", "CREATED=CreateDate"}),
 		newRoleCreateCmd(cli), newRoleShowCmd(cli),
 		newIAMDeleteCmd(cli, "role", "backup", "Role", "Deletes a role. Fails if the role still has policies, unless you use --force to remove them first.\nThe role's credentials stop working within 2 seconds.",
 			"remove the role's policies first", roleDependencies))
@@ -57,7 +58,8 @@ To find a user's ARN, run "holdfast admin user list".`,
 		if err != nil {
 			return err
 		}
-		return s.PrintResult(session.IAMFields{"created": args[0], "arn": created["Arn"]}, "Created role %s with no permissions. Its ARN is %s.", args[0], created["Arn"])
+		return s.PrintResult(session.IAMFields{"created": args[0], "arn": created["Arn"]},
+			"Created role %s with no permissions. Its ARN is %s.", args[0], created["Arn"])
 	})
 }
 
@@ -105,7 +107,8 @@ func fetchRole(ctx context.Context, s *session.Session, name string) (*roleDetai
 	if err != nil {
 		return nil, fmt.Errorf("reading the trust policy of role %s: %w", name, err)
 	}
-	r := &roleDetails{Name: attrs["RoleName"], ARN: attrs["Arn"], Created: attrs["CreateDate"], MaxSession: json.Number(attrs["MaxSessionDuration"]), Trust: json.RawMessage(trust)}
+	r := &roleDetails{Name: attrs["RoleName"], ARN: attrs["Arn"], Created: attrs["CreateDate"],
+		MaxSession: json.Number(attrs["MaxSessionDuration"]), Trust: json.RawMessage(trust)}
 	r.policyNames, err = fetchPolicyNames(ctx, s, "Role", name)
 	return r, err
 }

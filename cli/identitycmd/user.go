@@ -74,8 +74,10 @@ until you attach a policy or add the user to a group. You can also manage users 
 through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
   holdfast admin key create ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --user ann`,
-		newIAMListCmd(cli, "list", "List the users", "Lists the users by name.", "user list", "ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
-		newIAMActionCmd(cli, "create NAME", "Create a user", "Creates a user with no access keys and no permissions.", "user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
+		newIAMListCmd(cli, "list", "List the users", "Lists the users by name.", "user list",
+			"ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
+		newIAMActionCmd(cli, "create NAME", "Create a user", "Creates a user with no access keys and no permissions.",
+			"user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
 		newUserShowCmd(cli), newUserDisableCmd(cli), newUserEnableCmd(cli),
 		newIAMDeleteCmd(cli, "user", "ann", "User", `Deletes a user. Fails if the user still has access keys, policies or group memberships, unless you
 use --force to remove them first. Objects that the user uploaded are kept.`, "remove the user's keys, policies and group memberships first", userDependencies))
@@ -140,10 +142,17 @@ func newGroupCmd(cli *session.CLI) *cobra.Command {
 	return cmdline.Group("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
   holdfast admin group add staff ann
   holdfast admin policy attach AmazonS3FullAccess --group staff`,
-		newIAMListCmd(cli, "list", "List the groups", "Lists the groups by name.", "group list", "ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
-		newIAMListCmd(cli, "show NAME", "List the users in a group", "Lists the users in a group.", "group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
-		newIAMActionCmd(cli, "create NAME", "Create a group", "Creates a group with no members and no permissions.", "group create staff", "CreateGroup", "Created group %s.", "GroupName"),
-		newIAMActionCmd(cli, "delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.", "group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
-		newIAMActionCmd(cli, "add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.", "group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
-		newIAMActionCmd(cli, "remove GROUP USER", "Remove a user from a group", "Removes a user from a group. The user loses the group's permissions within 2 seconds.", "group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
+		newIAMListCmd(cli, "list", "List the groups", "Lists the groups by name.", "group list",
+			"ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
+		newIAMListCmd(cli, "show NAME", "List the users in a group", "Lists the users in a group.",
+			"group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
+		newIAMActionCmd(cli, "create NAME", "Create a group", "Creates a group with no members and no permissions.",
+			"group create staff", "CreateGroup", "Created group %s.", "GroupName"),
+		newIAMActionCmd(cli, "delete NAME", "Delete a group", "Deletes a group. Fails if the group still has members or policies.",
+			"group delete staff", "DeleteGroup", "Deleted group %s.", "GroupName"),
+		newIAMActionCmd(cli, "add GROUP USER", "Add a user to a group", "Adds a user to a group. The user gains the group's permissions within 2 seconds.",
+			"group add staff ann", "AddUserToGroup", "Group %s now has user %s.", "GroupName", "UserName"),
+		newIAMActionCmd(cli, "remove GROUP USER", "Remove a user from a group",
+			"Removes a user from a group. The user loses the group's permissions within 2 seconds.",
+			"group remove staff ann", "RemoveUserFromGroup", "Group %s no longer has user %s.", "GroupName", "UserName"))
 }

@@ -129,7 +129,8 @@ func (c *bucketCheck) checkContent() {
 		c.Blockers.add("untested", "The key could not be tried on %s, which are corrupt or have not been imported yet. \"holdfast key rotate\" lists them. Read each version with its key, or delete it.", file.Untested)
 	}
 	if rotations.pending > 0 {
-		c.Blockers.add("replication-pending", "Replication is PENDING for %s, whose replicas may still have this key. Wait until replication has caught up. If a destination no longer exists, remove its rules.", display.Plural(rotations.pending, "rotated version"))
+		c.Blockers.add("replication-pending",
+			"Replication is PENDING for %s, whose replicas may still have this key. Wait until replication has caught up. If a destination no longer exists, remove its rules.", display.Plural(rotations.pending, "rotated version"))
 	}
 	if rotations.failed > 0 {
 		problem := fmt.Sprintf("The rotation of %s (such as %s) has not reached every replica.", display.Plural(rotations.failed, "version"), rotations.failedExample)

@@ -99,8 +99,10 @@ It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUplo
 	}
 	cmdline.PathVar(cmd.Flags(), &file, "file", "", "key `file` to try on every version and upload")
 	cmdline.BoolVar(cmd.Flags(), &allBuckets, "all-buckets", false, "check every bucket of your account instead of one location")
-	cmdline.BoolVar(cmd.Flags(), &sites.replicasChecked, "replicas-checked", false, "accept rotations that failed to reach a replica, because its site passes this check now or no longer exists")
-	cmdline.BoolVar(cmd.Flags(), &sites.sourcesChecked, "sources-checked", false, "confirm that you have already run this check on the sites that replicate to the bucket")
+	cmdline.BoolVar(cmd.Flags(), &sites.replicasChecked, "replicas-checked", false,
+		"accept rotations that failed to reach a replica, because its site passes this check now or no longer exists")
+	cmdline.BoolVar(cmd.Flags(), &sites.sourcesChecked, "sources-checked", false,
+		"confirm that you have already run this check on the sites that replicate to the bucket")
 	withKeySession(cmd, func(ctx context.Context, s *keySession) error {
 		s.otherSites = sites
 		var header http.Header

@@ -104,7 +104,8 @@ func printAuditReports(w io.Writer, reports []*audit.Report) error {
 		if r.Archive {
 			name += ", archive of " + r.ArchiveName()
 		}
-		fmt.Fprintf(w, "%s: %s, sequence numbers %d to %d, from %s to %s\n", name, display.Plural(int64(r.Lines), "line"), r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
+		fmt.Fprintf(w, "%s: %s, sequence numbers %d to %d, from %s to %s\n", name, display.Plural(int64(r.Lines), "line"),
+			r.First, r.Last, r.From.Local().Format(time.DateTime), r.To.Local().Format(time.DateTime))
 		printMissingStartNote(w, r)
 		for _, f := range r.Faults {
 			fmt.Fprintf(w, "  %s, line %d: %s\n", display.Printable(f.File), f.Line, display.Printable(f.What))

@@ -24,7 +24,8 @@ type auditFlags struct {
 func (a *auditFlags) bind(f *pflag.FlagSet) {
 	cmdline.PathVar(f, &a.dir, "audit-log", "", "`directory` for the audit log, which has one JSON line per request or change (default: no audit log)")
 	f.StringVar(&a.size, "audit-log-size", "1GiB", "maximum `size` of this node's audit log, at least 128MiB; the oldest lines are deleted first, and lines for reads are deleted before lines for changes")
-	cmdline.DurationVar(f, &a.coverage, "audit-log-min-coverage", 7*24*time.Hour, "minimum period that the audit log should cover; the Prometheus rules alert if it covers less; 0 disables the alerts")
+	cmdline.DurationVar(f, &a.coverage, "audit-log-min-coverage", 7*24*time.Hour,
+		"minimum period that the audit log should cover; the Prometheus rules alert if it covers less; 0 disables the alerts")
 	f.StringArrayVar(&a.targets, "audit-target", nil, "`name` of a target (see holdfast admin target add) that also receives every audit log line; repeatable")
 	cmdline.BoolVar(f, &a.required, "audit-log-required", false, "reject changes while the audit log cannot be written")
 }

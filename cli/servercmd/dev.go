@@ -174,7 +174,8 @@ func localDialAddress(address string) string {
 func (f *devFlags) printBanner(w io.Writer, cfg server.Config, ready server.Ready, fromEnvironment bool) error {
 	key, _ := local.NewCustomerKey()
 	g := devBanner{
-		Version: cfg.Version, Endpoint: "https://" + localDialAddress(ready.Address), Region: cfg.Region, Drives: ready.Drives, Scheme: ready.Scheme.String(), Parity: ready.Scheme.M,
+		Version: cfg.Version, Endpoint: "https://" + localDialAddress(ready.Address),
+		Region: cfg.Region, Drives: ready.Drives, Scheme: ready.Scheme.String(), Parity: ready.Scheme.M,
 		Console: cfg.Console, Dir: f.dir, CA: ready.CA, Access: cfg.Root.User, FromEnvironment: fromEnvironment, CredentialsFile: f.credentialsPath(), Key: key,
 	}
 	switch {

@@ -54,9 +54,11 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	cmdline.BoolVar(f, &s.base.SecretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")
 	cmdline.BoolVar(f, &s.base.PostSignatureV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")
-	cmdline.BoolVar(f, &s.base.PresignSignatureV2, "presign-signature-v2", true, "accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
+	cmdline.BoolVar(f, &s.base.PresignSignatureV2, "presign-signature-v2", true,
+		"accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
 	f.StringVar(&s.base.Region, "region", local.DefaultRegion, "region that clients use to sign requests")
-	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced), "object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
+	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced),
+		"object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
 	cmdline.BoolVar(f, &s.base.BlockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
 	f.StringArrayVar(&s.buckets, "buckets", nil, "`bucket` to create at startup if it does not exist; repeatable")
 	cmdline.PathVar(f, &s.bootstrap, "bootstrap", "", "YAML `file` with buckets, users and policies to create or update at startup; nothing is deleted")
@@ -65,8 +67,10 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	s.oidc.bind(f)
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
-	cmdline.DurationVar(f, &s.base.ReclaimAfter, "reclaim-after", time.Minute, "minimum time that deleted data stays on the drives; data that is still being read stays longer")
-	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", repair.DefaultScrubInterval, "interval between scrubs, which read and verify every shard; 0 disables them")
+	cmdline.DurationVar(f, &s.base.ReclaimAfter, "reclaim-after", time.Minute,
+		"minimum time that deleted data stays on the drives; data that is still being read stays longer")
+	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", repair.DefaultScrubInterval,
+		"interval between scrubs, which read and verify every shard; 0 disables them")
 	cmdline.BoolVar(f, &s.metadataBackup, "metadata-backup", true, "back up the metadata to the data drives once a day; use the same value on all nodes")
 	s.lifecycle.bind(f)
 	s.audit.bind(f)

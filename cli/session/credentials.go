@@ -65,7 +65,8 @@ func (cli *CLI) loadCredentials() (sigv4.Credentials, error) {
 			root, err := local.LoadServerCredentials("", os.Getenv(cmdline.EnvName(local.SecretsDirFlag)))
 			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
 		default:
-			return sigv4.Credentials{}, fmt.Errorf("no credentials found; use --credentials-file or set %s and %s for root, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for an administrator", secret.EnvUser, secret.EnvPassword)
+			return sigv4.Credentials{}, fmt.Errorf("no credentials found; use --credentials-file or set %s and %s for root, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for an administrator",
+				secret.EnvUser, secret.EnvPassword)
 		}
 	}
 	root, err := local.LoadRootCredentials(file)

@@ -45,6 +45,7 @@ Specify a drive by its ID, a prefix of its ID, or NODE:PATH. Specify a node by i
 	}
 	cli := session.NewCLI(cmd.PersistentFlags())
 	cmd.AddCommand(cli.NewCACmd())
-	cmd.AddCommand(slices.Concat(clustercmd.Commands(cli), diagnosticcmd.Commands(cli), identitycmd.Commands(cli), bucketcmd.Commands(cli), exchangecmd.Commands(cli))...)
+	cmd.AddCommand(slices.Concat(clustercmd.Commands(cli), diagnosticcmd.Commands(cli),
+		identitycmd.Commands(cli), bucketcmd.Commands(cli), exchangecmd.Commands(cli))...)
 	return cmd
 }
