@@ -88,11 +88,7 @@ func (l *List) Add(grants ...Grant) { l.Grants = sortGroupsFirst(append(l.Grants
 // Parse parses an AccessControlPolicy document. If dir is nil, IDs are not verified and email
 // addresses are rejected. Pass nil when parsing a stored document.
 func Parse(doc string, dir Directory) (*List, error) {
-	root, err := xmlio.Decode(doc, "AccessControlPolicy", MaxBytes)
-	if err != nil {
-		return nil, malformedError()
-	}
-	f, err := root.Fields("Owner/", "AccessControlList/")
+	f, err := xmlio.DecodeFields(doc, "AccessControlPolicy", MaxBytes, "Owner/", "AccessControlList/")
 	if err != nil {
 		return nil, malformedError()
 	}

@@ -69,11 +69,8 @@ type PublicAccessBlock struct {
 // to false.
 func ParsePublicAccessBlock(doc string) (PublicAccessBlock, error) {
 	var b PublicAccessBlock
-	root, err := xmlio.Decode(doc, "PublicAccessBlockConfiguration", MaxBytes)
-	if err != nil {
-		return b, err
-	}
-	f, err := root.Fields("BlockPublicAcls?", "IgnorePublicAcls?", "BlockPublicPolicy?", "RestrictPublicBuckets?")
+	f, err := xmlio.DecodeFields(doc, "PublicAccessBlockConfiguration", MaxBytes,
+		"BlockPublicAcls?", "IgnorePublicAcls?", "BlockPublicPolicy?", "RestrictPublicBuckets?")
 	if err != nil {
 		return b, err
 	}

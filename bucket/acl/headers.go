@@ -32,9 +32,7 @@ func (h Headers) hasGrants() bool { return h.IsSet() && h != (Headers{Canned: h.
 // target is an object.
 func (h Headers) ToACL(target Target, owner, bucketOwner User, dir Directory) (*List, error) {
 	if !h.hasGrants() {
-		canned := h.Canned
-		canned = cmp.Or(canned, "private")
-		return Canned(canned, target, owner, bucketOwner)
+		return Canned(cmp.Or(h.Canned, "private"), target, owner, bucketOwner)
 	}
 	if h.Canned != "" {
 		return nil, kind.New(kind.InvalidRequest, "Specifying both Canned ACLs and Header Grants is not allowed")

@@ -22,11 +22,7 @@ func (o Ownership) IsValid() bool { return o == Enforced || o == Preferred || o 
 
 // ParseOwnership parses an OwnershipControls document.
 func ParseOwnership(doc string) (Ownership, error) {
-	root, err := xmlio.Decode(doc, "OwnershipControls", MaxBytes)
-	if err != nil {
-		return "", err
-	}
-	f, err := root.Fields("Rule/")
+	f, err := xmlio.DecodeFields(doc, "OwnershipControls", MaxBytes, "Rule/")
 	if err != nil {
 		return "", err
 	}

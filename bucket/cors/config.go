@@ -34,11 +34,7 @@ type Rule struct {
 
 // Parse parses and validates a CORSConfiguration document.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "CORSConfiguration", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("CORSRule/+")
+	f, err := xmlio.DecodeFields(doc, "CORSConfiguration", MaxBytes, "CORSRule/+")
 	if err != nil {
 		return nil, err
 	}
@@ -128,14 +124,10 @@ func (c *Config) WriteXML(x *xmlio.Writer) {
 		r := &c.Rules[i]
 		x.Open("CORSRule")
 		x.ElemIfNotEmpty("ID", r.ID)
-		for _, list := range []struct {
-			name   string
-			values []string
-		}{{"AllowedHeader", r.AllowedHeaders}, {"AllowedMethod", r.AllowedMethods}, {"AllowedOrigin", r.AllowedOrigins}, {"ExposeHeader", r.ExposeHeaders}} {
-			for _, v := range list.values {
-				x.Elem(list.name, v)
-			}
-		}
+		x.Elems("AllowedHeader", r.AllowedHeaders)
+		x.Elems("AllowedMethod", r.AllowedMethods)
+		x.Elems("AllowedOrigin", r.AllowedOrigins)
+		x.Elems("ExposeHeader", r.ExposeHeaders)
 		if r.MaxAgeSeconds >= 0 {
 			x.Number("MaxAgeSeconds", r.MaxAgeSeconds)
 		}

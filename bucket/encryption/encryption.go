@@ -50,11 +50,7 @@ type Config struct {
 
 // Parse parses and validates a ServerSideEncryptionConfiguration document.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "ServerSideEncryptionConfiguration", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("Rule/")
+	f, err := xmlio.DecodeFields(doc, "ServerSideEncryptionConfiguration", MaxBytes, "Rule/")
 	if err != nil {
 		return nil, err
 	}

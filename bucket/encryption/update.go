@@ -15,11 +15,7 @@ func ParseUpdate(doc string) (keyARN string, bucketKey bool, err error) {
 	if doc == "" {
 		return "", false, errType
 	}
-	root, err := xmlio.Decode(doc, "ObjectEncryption", MaxBytes)
-	if err != nil {
-		return "", false, err
-	}
-	types, err := root.Fields("SSE-KMS/?", "SSE-S3/?")
+	types, err := xmlio.DecodeFields(doc, "ObjectEncryption", MaxBytes, "SSE-KMS/?", "SSE-S3/?")
 	if err != nil {
 		return "", false, err
 	}

@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"math"
 	"net/url"
+	"slices"
 	"time"
 
 	"holdfast/bucket/tagging"
@@ -108,13 +109,9 @@ func (c *Config) EvaluateUpload(key string, initiated time.Time, dayLength time.
 // HasActiveRules reports whether any enabled rule can trigger an action. A bucket without such a
 // rule does not need to be scanned.
 func (c *Config) HasActiveRules() bool {
-	for i := range c.Rules {
-		r := &c.Rules[i]
-		if r.Enabled && (r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == MarkersRemove || r.NoncurrentDays > 0 || r.AbortDays > 0) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.Rules, func(r Rule) bool {
+		return r.Enabled && (r.ExpireDays > 0 || !r.ExpireDate.IsZero() || r.Markers == MarkersRemove || r.NoncurrentDays > 0 || r.AbortDays > 0)
+	})
 }
 
 // dueTime returns the time that is the given number of days after t. If dayLength equals Day, the

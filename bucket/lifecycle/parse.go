@@ -13,11 +13,7 @@ import (
 // Parse parses and validates a LifecycleConfiguration document. If a rule has no ID, Parse derives
 // one from the rule's content, so the same input always produces the same output.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "LifecycleConfiguration", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("Rule/+")
+	f, err := xmlio.DecodeFields(doc, "LifecycleConfiguration", MaxBytes, "Rule/+")
 	if err != nil {
 		return nil, err
 	}

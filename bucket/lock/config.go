@@ -52,11 +52,7 @@ type Default struct {
 
 // Parse parses and validates an ObjectLockConfiguration document.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "ObjectLockConfiguration", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("ObjectLockEnabled", "Rule/?")
+	f, err := xmlio.DecodeFields(doc, "ObjectLockConfiguration", MaxBytes, "ObjectLockEnabled", "Rule/?")
 	if err != nil {
 		return nil, err
 	}

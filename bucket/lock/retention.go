@@ -15,11 +15,7 @@ type Retention struct {
 
 // ParseRetention parses a Retention document. An empty document removes the retention.
 func ParseRetention(doc string, now time.Time) (Retention, error) {
-	root, err := xmlio.Decode(doc, "Retention", MaxBytes)
-	if err != nil {
-		return Retention{}, err
-	}
-	f, err := root.Fields("Mode?", "RetainUntilDate?")
+	f, err := xmlio.DecodeFields(doc, "Retention", MaxBytes, "Mode?", "RetainUntilDate?")
 	if err != nil {
 		return Retention{}, err
 	}
@@ -87,11 +83,7 @@ type Hold bool
 
 // ParseHold parses a LegalHold document.
 func ParseHold(doc string) (Hold, error) {
-	root, err := xmlio.Decode(doc, "LegalHold", MaxBytes)
-	if err != nil {
-		return false, err
-	}
-	f, err := root.Fields("Status")
+	f, err := xmlio.DecodeFields(doc, "LegalHold", MaxBytes, "Status")
 	if err != nil {
 		return false, err
 	}

@@ -44,11 +44,7 @@ type Config struct {
 // Parse parses and validates a BucketLoggingStatus document. It does not verify that grantees
 // exist.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "BucketLoggingStatus", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("LoggingEnabled/?")
+	f, err := xmlio.DecodeFields(doc, "BucketLoggingStatus", MaxBytes, "LoggingEnabled/?")
 	if err != nil || !f.Has("LoggingEnabled") {
 		return &Config{}, err
 	}

@@ -126,9 +126,7 @@ func (r *Rule) WriteXML(x *xmlio.Writer) {
 	x.Open(names.config)
 	x.Elem("Id", r.ID)
 	x.Elem(names.arn, r.ARN)
-	for _, e := range r.Events {
-		x.Elem("Event", e)
-	}
+	x.Elems("Event", r.Events)
 	if len(r.Filters) > 0 {
 		x.Open("Filter")
 		x.Open("S3Key")

@@ -27,11 +27,8 @@ const (
 // Parse parses and validates a NotificationConfiguration document. If a rule has no ID, Parse
 // derives one from the rule's content.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "NotificationConfiguration", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("TopicConfiguration/*", "QueueConfiguration/*", "CloudFunctionConfiguration/*", "EventBridgeConfiguration/?")
+	f, err := xmlio.DecodeFields(doc, "NotificationConfiguration", MaxBytes,
+		"TopicConfiguration/*", "QueueConfiguration/*", "CloudFunctionConfiguration/*", "EventBridgeConfiguration/?")
 	if err != nil {
 		return nil, err
 	}

@@ -23,11 +23,7 @@ const (
 
 // Parse parses a RequestPaymentConfiguration document.
 func Parse(doc string) (Payer, error) {
-	root, err := xmlio.Decode(doc, "RequestPaymentConfiguration", MaxBytes)
-	if err != nil {
-		return "", err
-	}
-	f, err := root.Fields("Payer")
+	f, err := xmlio.DecodeFields(doc, "RequestPaymentConfiguration", MaxBytes, "Payer")
 	if err != nil {
 		return "", err
 	}
@@ -38,7 +34,6 @@ func Parse(doc string) (Payer, error) {
 // WriteXML writes the RequestPaymentConfiguration document to x.
 func (p Payer) WriteXML(x *xmlio.Writer) {
 	x.Root("RequestPaymentConfiguration")
-	p = cmp.Or(p, BucketOwner)
-	x.Elem("Payer", string(p))
+	x.Elem("Payer", string(cmp.Or(p, BucketOwner)))
 	x.Close("RequestPaymentConfiguration")
 }

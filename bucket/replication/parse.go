@@ -27,11 +27,7 @@ func invalidRoleError() error {
 // Parse parses and validates a ReplicationConfiguration document. If a rule has no ID, Parse
 // derives one from the rule's content.
 func Parse(doc string) (*Config, error) {
-	root, err := xmlio.Decode(doc, "ReplicationConfiguration", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("Role", "Rule/+")
+	f, err := xmlio.DecodeFields(doc, "ReplicationConfiguration", MaxBytes, "Role", "Rule/+")
 	if err != nil {
 		return nil, err
 	}

@@ -45,11 +45,7 @@ func ParseBucket(doc string) (Set, error) {
 }
 
 func parse(doc string, maxTags int, errTooMany error, reservedKeyMsg string) (Set, error) {
-	root, err := xmlio.Decode(doc, "Tagging", MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("TagSet/?") // boto3 omits a TagSet that is None
+	f, err := xmlio.DecodeFields(doc, "Tagging", MaxBytes, "TagSet/?") // boto3 omits a TagSet that is None
 	if err != nil || !f.Has("TagSet") {
 		return nil, err
 	}
@@ -146,14 +142,11 @@ func ParseHeader(header string) (Set, error) {
 
 // Header returns the set encoded as an x-amz-tagging header, with canonical escaping.
 func (s Set) Header() string {
-	var b strings.Builder
+	pairs := make([]string, len(s))
 	for i, t := range s {
-		if i > 0 {
-			b.WriteByte('&')
-		}
-		b.WriteString(url.QueryEscape(t.Key) + "=" + url.QueryEscape(t.Value))
+		pairs[i] = url.QueryEscape(t.Key) + "=" + url.QueryEscape(t.Value)
 	}
-	return b.String()
+	return strings.Join(pairs, "&")
 }
 
 // Get returns the value of the tag with the given key.

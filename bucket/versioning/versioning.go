@@ -31,11 +31,7 @@ type Config struct {
 // Parse parses a VersioningConfiguration document. It accepts MfaDelete only with the value
 // Disabled.
 func Parse(doc string) (Config, error) {
-	root, err := xmlio.Decode(doc, "VersioningConfiguration", MaxBytes)
-	if err != nil {
-		return Config{}, err
-	}
-	f, err := root.Fields("Status?", "MfaDelete?")
+	f, err := xmlio.DecodeFields(doc, "VersioningConfiguration", MaxBytes, "Status?", "MfaDelete?")
 	if err != nil {
 		return Config{}, err
 	}

@@ -29,6 +29,16 @@ func Decode(text, rootName string, maxBytes int) (Element, error) {
 	return Element{doc: doc}, err
 }
 
+// DecodeFields is like Decode, but returns the children of the root element, which must match the
+// schema. See Element.Fields.
+func DecodeFields(text, rootName string, maxBytes int, schema ...string) (Fields, error) {
+	root, err := Decode(text, rootName, maxBytes)
+	if err != nil {
+		return nil, err
+	}
+	return root.Fields(schema...)
+}
+
 // Element is one element of a document.
 type Element struct {
 	doc Doc
@@ -72,7 +82,7 @@ type Fields map[string][]Element
 // elements, as in "Rule/+".
 func (e Element) Fields(schema ...string) (Fields, error) {
 	self := e.doc[e.at].Name
-	if text := strings.TrimSpace(e.Text()); text != "" {
+	if text := e.TrimmedText(); text != "" {
 		return nil, Invalid("%s is the text %.64q, want elements: %s", self, text, formatSchemaNames(schema))
 	}
 	f := make(Fields, len(schema))

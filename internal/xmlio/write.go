@@ -73,6 +73,13 @@ func (w *Writer) Elem(name, text string) {
 	w.Close(name)
 }
 
+// Elems writes one element for each text.
+func (w *Writer) Elems(name string, texts []string) {
+	for _, text := range texts {
+		w.Elem(name, text)
+	}
+}
+
 // ElemIfNotEmpty writes an element unless text is empty.
 func (w *Writer) ElemIfNotEmpty(name, text string) {
 	if text != "" {

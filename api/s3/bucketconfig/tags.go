@@ -67,11 +67,7 @@ func (s *Service) UpdateTags(ctx context.Context, bucket string, add tagging.Set
 
 // ParseResourceTags parses a TagResourceRequest document.
 func ParseResourceTags(text string) (tagging.Set, error) {
-	root, err := xmlio.Decode(text, "TagResourceRequest", tagging.MaxBytes)
-	if err != nil {
-		return nil, err
-	}
-	f, err := root.Fields("Tags/")
+	f, err := xmlio.DecodeFields(text, "TagResourceRequest", tagging.MaxBytes, "Tags/")
 	if err != nil {
 		return nil, err
 	}
