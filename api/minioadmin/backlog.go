@@ -113,7 +113,7 @@ func (s *Server) replicationDiff(ctx context.Context, r *request, emit func(any)
 // replicationStatuses looks up the replication status of each version. The lookup is needed because
 // listings do not include the status.
 func (s *Server) replicationStatuses(ctx context.Context, bucket string, versions []object.VersionEntry) ([]string, error) {
-	states, errs := make([]string, len(versions)), make([]error, len(versions))
+	states := make([]string, len(versions))
 	var g errgroup.Group
 	g.SetLimit(diffConcurrency)
 	for i := range versions {
@@ -124,16 +124,10 @@ func (s *Server) replicationStatuses(ctx context.Context, bucket string, version
 				states[i] = info.Replication
 			// ignore versions deleted since the listing
 			case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
-				errs[i] = err
+				return err
 			}
 			return nil
 		})
 	}
-	_ = g.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
-	}
-	return states, nil
+	return states, g.Wait()
 }

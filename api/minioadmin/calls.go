@@ -9,56 +9,69 @@ import (
 	"strings"
 
 	"holdfast/cluster/operations"
+	"holdfast/identity/policy"
 )
 
 // callTable returns all endpoints. Each key consists of an HTTP method and a path relative to v3/.
 func (s *Server) callTable() map[string]call {
 	return map[string]call{
-		"GET info":          {handle: s.clusterInfo},
-		"GET datausageinfo": {handle: s.dataUsage},
-		"GET trace":         {follow: s.streamTrace},
+		"GET info":          {action: policy.AdminServerInfo, handle: s.clusterInfo},
+		"GET datausageinfo": {action: policy.AdminDataUsageInfo, handle: s.dataUsage},
+		"GET trace":         {action: policy.AdminServerTrace, follow: s.streamTrace},
 
-		"GET list-users":      {handle: s.listUsers, encryptedResponse: true},
-		"GET user-info":       {handle: s.userInfo},
-		"PUT add-user":        {handle: s.addUser, encryptedRequest: true, mutates: true},
-		"DELETE remove-user":  {handle: s.removeUser, mutates: true},
-		"PUT set-user-status": {handle: s.setUserStatus, mutates: true},
+		"GET list-users":      {action: policy.AdminListUsers, handle: s.listUsers, encryptedResponse: true},
+		"GET user-info":       {action: policy.AdminGetUser, handle: s.userInfo},
+		"PUT add-user":        {action: policy.AdminCreateUser, handle: s.addUser, encryptedRequest: true, mutates: true},
+		"DELETE remove-user":  {action: policy.AdminDeleteUser, handle: s.removeUser, mutates: true},
+		"PUT set-user-status": {action: policy.AdminEnableUser, handle: s.setUserStatus, mutates: true},
 
-		"PUT add-service-account":       {handle: s.addServiceAccount, encryptedRequest: true, encryptedResponse: true, mutates: true},
-		"POST update-service-account":   {handle: s.updateServiceAccount, encryptedRequest: true, mutates: true, noContent: true},
-		"GET list-service-accounts":     {handle: s.listServiceAccounts, encryptedResponse: true},
-		"GET list-access-keys-bulk":     {handle: s.listKeys, encryptedResponse: true},
-		"GET info-service-account":      {handle: s.getServiceAccount, encryptedResponse: true},
-		"GET info-access-key":           {handle: s.getServiceAccount, encryptedResponse: true},
-		"DELETE delete-service-account": {handle: s.removeServiceAccount, mutates: true, noContent: true},
+		"PUT add-service-account": {
+			action: policy.AdminCreateServiceAccount, handle: s.addServiceAccount,
+			encryptedRequest: true, encryptedResponse: true, mutates: true,
+		},
+		"POST update-service-account": {
+			action: policy.AdminUpdateServiceAccount, handle: s.updateServiceAccount,
+			encryptedRequest: true, mutates: true, noContent: true,
+		},
+		"GET list-service-accounts":     {action: policy.AdminListServiceAccounts, handle: s.listServiceAccounts, encryptedResponse: true},
+		"GET list-access-keys-bulk":     {action: policy.AdminListServiceAccounts, handle: s.listKeys, encryptedResponse: true},
+		"GET info-service-account":      {action: policy.AdminListServiceAccounts, handle: s.getServiceAccount, encryptedResponse: true},
+		"GET info-access-key":           {action: policy.AdminListServiceAccounts, handle: s.getServiceAccount, encryptedResponse: true},
+		"DELETE delete-service-account": {action: policy.AdminRemoveServiceAccount, handle: s.removeServiceAccount, mutates: true, noContent: true},
 
-		"GET group":                {handle: s.groupInfo},
-		"GET groups":               {handle: s.listGroups},
-		"PUT update-group-members": {handle: s.updateGroup, hasBody: true, mutates: true},
-		"PUT set-group-status":     {handle: s.setGroupStatus, mutates: true},
+		"GET group":                {action: policy.AdminGetGroup, handle: s.groupInfo},
+		"GET groups":               {action: policy.AdminListGroups, handle: s.listGroups},
+		"PUT update-group-members": {action: policy.AdminAddUserToGroup, handle: s.updateGroup, hasBody: true, mutates: true},
+		"PUT set-group-status":     {action: policy.AdminEnableGroup, handle: s.setGroupStatus, mutates: true},
 
-		"GET list-canned-policies":        {handle: s.listPolicies},
-		"GET info-canned-policy":          {handle: s.policyInfo},
-		"PUT add-canned-policy":           {handle: s.addPolicy, hasBody: true, mutates: true},
-		"DELETE remove-canned-policy":     {handle: s.removePolicy, mutates: true},
-		"PUT set-user-or-group-policy":    {handle: s.setPolicies, mutates: true},
-		"POST idp/builtin/policy/attach":  {handle: s.associationHandler(true), encryptedRequest: true, encryptedResponse: true, mutates: true},
-		"POST idp/builtin/policy/detach":  {handle: s.associationHandler(false), encryptedRequest: true, encryptedResponse: true, mutates: true},
-		"GET idp/builtin/policy-entities": {handle: s.policyEntities, encryptedResponse: true},
+		"GET list-canned-policies":     {action: policy.AdminListUserPolicies, handle: s.listPolicies},
+		"GET info-canned-policy":       {action: policy.AdminGetPolicy, handle: s.policyInfo},
+		"PUT add-canned-policy":        {action: policy.AdminCreatePolicy, handle: s.addPolicy, hasBody: true, mutates: true},
+		"DELETE remove-canned-policy":  {action: policy.AdminDeletePolicy, handle: s.removePolicy, mutates: true},
+		"PUT set-user-or-group-policy": {action: policy.AdminAttachPolicy, handle: s.setPolicies, mutates: true},
+		"POST idp/builtin/policy/attach": {
+			action: policy.AdminUpdatePolicyAssociation, handle: s.associationHandler(true),
+			encryptedRequest: true, encryptedResponse: true, mutates: true,
+		},
+		"POST idp/builtin/policy/detach": {
+			action: policy.AdminUpdatePolicyAssociation, handle: s.associationHandler(false),
+			encryptedRequest: true, encryptedResponse: true, mutates: true,
+		},
+		"GET idp/builtin/policy-entities": {action: policy.AdminListUserPolicies, handle: s.policyEntities, encryptedResponse: true},
 
-		"GET get-bucket-quota": {handle: s.getQuota},
-		"PUT set-bucket-quota": {handle: s.setQuota, hasBody: true, mutates: true},
+		"GET get-bucket-quota": {action: policy.AdminGetBucketQuota, handle: s.getQuota},
+		"PUT set-bucket-quota": {action: policy.AdminSetBucketQuota, handle: s.setQuota, hasBody: true, mutates: true},
 
-		"PUT set-remote-target":       {handle: s.setRemote, encryptedRequest: true, mutates: true},
-		"GET list-remote-targets":     {handle: s.listRemotes},
-		"DELETE remove-remote-target": {handle: s.removeRemote, mutates: true, noContent: true},
-		"GET replication/mrf":         {stream: s.listBacklog},
-		"POST replication/diff":       {stream: s.replicationDiff},
+		"PUT set-remote-target":       {action: policy.AdminSetBucketTarget, handle: s.setRemote, encryptedRequest: true, mutates: true},
+		"GET list-remote-targets":     {action: policy.AdminGetBucketTarget, handle: s.listRemotes},
+		"DELETE remove-remote-target": {action: policy.AdminSetBucketTarget, handle: s.removeRemote, mutates: true, noContent: true},
+		"GET replication/mrf":         {action: policy.AdminReplicationDiff, stream: s.listBacklog},
+		"POST replication/diff":       {action: policy.AdminReplicationDiff, stream: s.replicationDiff},
 
 		// Clients send these requests to a bucket's S3 URL.
-		"GET ?replication-metrics":      {handle: s.replicationMetrics},
-		"PUT ?replication-reset":        {handle: s.startResync, mutates: true},
-		"GET ?replication-reset-status": {handle: s.resyncStatus},
+		"GET ?replication-metrics":      {action: policy.AdminReplicationInfo, handle: s.replicationMetrics},
+		"PUT ?replication-reset":        {action: policy.AdminResyncReplication, handle: s.startResync, mutates: true},
+		"GET ?replication-reset-status": {action: policy.AdminReplicationInfo, handle: s.resyncStatus},
 	}
 }
 
@@ -135,8 +148,7 @@ func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
 		if n.Alive {
 			state = "online"
 		}
-		name := n.Name
-		name = cmp.Or(name, n.ID)
+		name := cmp.Or(n.Name, n.ID)
 		network[name] = state
 		serverIndex[n.ID] = len(servers)
 		x := serverInfo{State: state, Endpoint: name, Version: n.Version, Network: network, Drives: []driveInfo{}, Pool: 1}

@@ -16,20 +16,22 @@ func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	members, err := s.cfg.Users.Members(ctx, g)
-	names := []string{}
-	for _, u := range members {
-		names = append(names, u.Name)
-	}
-	return map[string]any{"name": g.Name, "status": enabled, "members": names, "policy": strings.Join(attachedPolicyNames(g), ","), "updatedAt": g.Created}, err
+	policies := strings.Join(attachedPolicyNames(g), ",")
+	return map[string]any{"name": g.Name, "status": enabled, "members": entityNames(members), "policy": policies, "updatedAt": g.Created}, err
 }
 
 func (s *Server) listGroups(ctx context.Context, _ *request) (any, error) {
 	all, err := s.cfg.Users.List(ctx, s.operatorAccountID(), access.Group, "")
+	return entityNames(all), err
+}
+
+// entityNames returns the names of entities. The result is never nil, so that it is encoded as [].
+func entityNames(entities []*access.Entity) []string {
 	names := []string{}
-	for _, g := range all {
-		names = append(names, g.Name)
+	for _, e := range entities {
+		names = append(names, e.Name)
 	}
-	return names, err
+	return names
 }
 
 // getEntityExactCase returns the user or group with the given name, using a case-sensitive match.

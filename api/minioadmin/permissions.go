@@ -16,16 +16,15 @@ import (
 func (s *Server) authorize(r *http.Request, route string) (sigv4.Identity, sigv4.Payload, error) {
 	identity, payload, err := s.verifier.Verify(r)
 	auditing.SetAdminCall(r, auditing.CallName("minio", route), identity, err == nil && s.gate.SignedByRoot(identity), s.cfg.Credentials)
-	name := r.Method + " " + route
-	_, exists := s.calls[name]
+	c, exists := s.calls[r.Method+" "+route]
 	switch {
 	case err != nil:
 	case identity.Anonymous:
 		err = newAPIError(http.StatusForbidden, "AccessDenied", "Sign the request with the credentials of root or an administrator.")
 	case !exists && access.From(identity).IsAdministrator(): // clients must learn that a route or an API version does not exist
 	default:
-		if denial := s.gate.DenialMessage(r, identity, routeActions[name]); denial != "" {
-			auditing.EntryFromContext(r.Context()).MissingAction = routeActions[name]
+		if denial := s.gate.DenialMessage(r, identity, c.action); denial != "" {
+			auditing.EntryFromContext(r.Context()).MissingAction = c.action
 			err = newAPIError(http.StatusForbidden, "AccessDenied", "%s", denial)
 		}
 	}
@@ -41,7 +40,7 @@ func (s *Server) Permissions() []permissions.Row {
 		if strings.HasPrefix(route, "?") {
 			path = "/BUCKET" + route
 		}
-		rows = append(rows, permissions.AdminRow("MinIO's administration", method+" "+path, routeActions[name]))
+		rows = append(rows, permissions.AdminRow("MinIO's administration", method+" "+path, s.calls[name].action))
 	}
 	return rows
 }

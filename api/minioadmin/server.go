@@ -150,6 +150,9 @@ func New(cfg Config) (*Server, error) {
 
 // call describes one endpoint of the API.
 type call struct {
+	// action is the permission that the endpoint requires; if it is empty, only root is allowed.
+	// identity/policy/admin.go assigns the actions to policies.
+	action string
 	handle func(ctx context.Context, r *request) (any, error)
 	// stream is set instead of handle if the endpoint responds with a stream of JSON values.
 	stream func(ctx context.Context, r *request, emit func(any) error) error
@@ -279,8 +282,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 		return nil, 0, newAPIError(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which does not implement the MinIO admin call %s %s. See \"holdfast admin --help\".", r.Method, r.URL.Path)
 	}
 	if c.follow != nil {
-		action := routeActions[r.Method+" "+strings.TrimPrefix(route, "v3/")]
-		return nil, 0, c.follow(&permissions.Stream{Gate: s.gate, Credentials: s.cfg.Credentials, Writer: w, Request: r, Identity: identity, Action: action}, q.Values)
+		return nil, 0, c.follow(&permissions.Stream{Gate: s.gate, Credentials: s.cfg.Credentials, Writer: w, Request: r, Identity: identity, Action: c.action}, q.Values)
 	}
 	if c.stream != nil {
 		return nil, 0, s.streamResponse(r.Context(), w, c, q)
@@ -378,12 +380,10 @@ func (s *Server) withDerivationLock(ctx context.Context, fn func() error) error 
 
 // toAPIError maps err to the error that is returned to the client.
 func (s *Server) toAPIError(err error) *apiError {
-	var r *apiError
-	var signature *sigv4.Error
-	switch {
-	case errors.As(err, &r):
-		return r
-	case errors.As(err, &signature):
+	if e, ok := errors.AsType[*apiError](err); ok {
+		return e
+	}
+	if signature, ok := errors.AsType[*sigv4.Error](err); ok {
 		code, message := signature.CodeAndMessage()
 		return &apiError{http.StatusForbidden, code, message}
 	}

@@ -45,9 +45,7 @@ func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, 
 	if err != nil {
 		return info, err
 	}
-	for _, g := range groups {
-		info.MemberOf = append(info.MemberOf, g.Name)
-	}
+	info.MemberOf = entityNames(groups)
 	k, err := s.cfg.Users.Key(ctx, u.Name)
 	if err != nil && !access.IsNotFound(err) {
 		return info, err
@@ -169,8 +167,7 @@ func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user st
 		if k.AccessKey != user {
 			i := describeKey(k, user)
 			if i.Policy = ""; i.Expiration == nil { // mc cannot display the list without an expiration
-				never := time.Unix(0, 0).UTC()
-				i.Expiration = &never
+				i.Expiration = new(time.Unix(0, 0).UTC())
 			}
 			out = append(out, i)
 		}
@@ -191,10 +188,7 @@ func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 		if err != nil {
 			return nil, err
 		}
-		users = []string{r.rootAccessKey}
-		for _, u := range all {
-			users = append(users, u.Name)
-		}
+		users = append([]string{r.rootAccessKey}, entityNames(all)...)
 	}
 	if len(users) == 0 {
 		users = []string{r.rootAccessKey}
@@ -281,14 +275,12 @@ func (s *Server) updateServiceAccount(ctx context.Context, r *request) (any, err
 		want.Expires = &time.Time{}
 	}
 	if len(body.Policy) > 0 && string(body.Policy) != "null" {
-		doc := serviceAccountPolicy(body.Policy)
-		want.Policy = &doc
+		want.Policy = new(serviceAccountPolicy(body.Policy))
 	}
 	switch body.Status {
 	case "":
 	case on, off, enabled, disabled:
-		active := body.Status == on || body.Status == enabled
-		want.Active = &active
+		want.Active = new(body.Status == on || body.Status == enabled)
 	default:
 		return nil, newAPIError(http.StatusBadRequest, "XMinioAdminInvalidArgument", "The status of an access key must be %q or %q.", on, off)
 	}
