@@ -2,6 +2,7 @@ package iam
 
 import (
 	"cmp"
+	"context"
 	"strconv"
 
 	"holdfast/identity/access"
@@ -102,15 +103,6 @@ func (c *call) writeEntityMember(e *access.Entity) { c.writeEntityFields(e, fals
 
 func entityName(e *access.Entity) string { return e.Name }
 
-// deleteEntity implements DeleteUser, DeleteGroup and DeleteRole.
-func (c *call) deleteEntity(k access.Kind) error {
-	name, err := c.requiredParam(kindTitle(k) + "Name")
-	if err != nil {
-		return err
-	}
-	return c.s.cfg.Store.Delete(c.ctx, c.account, k, name, false)
-}
-
 // listEntities implements ListUsers, ListGroups and ListRoles.
 func (c *call) listEntities(k access.Kind) error {
 	all, err := c.s.cfg.Store.List(c.ctx, c.account, k, pathOrRoot(c.param("PathPrefix")))
@@ -155,9 +147,13 @@ func (c *call) getUser() error {
 		}
 		c.form.Set("UserName", c.caller.Name)
 	}
-	e, err := c.requestedEntity(access.User)
+	return c.writeRequestedEntity(access.User)
+}
+
+func (c *call) writeRequestedEntity(k access.Kind) error {
+	e, err := c.requestedEntity(k)
 	if err == nil {
-		c.writeEntity("User", e)
+		c.writeEntity(kindTitle(k), e)
 	}
 	return err
 }
@@ -192,37 +188,18 @@ func (c *call) getGroup(g *access.Entity) error {
 	return writePage(c, "Users", users, entityName, c.writeEntityMember)
 }
 
-// groupAndUserParams returns the required GroupName and UserName parameters.
-func (c *call) groupAndUserParams() (group, user string, err error) {
-	if group, err = c.requiredParam("GroupName"); err == nil {
-		user, err = c.requiredParam("UserName")
-	}
-	return group, user, err
+// membershipHandler returns a handler that calls apply for the requested group and user.
+func membershipHandler(apply func(s *access.Store, ctx context.Context, account, group, user string) error) func(*call) error {
+	return withParam("GroupName", func(c *call, group string) error {
+		user, err := c.requiredParam("UserName")
+		if err != nil {
+			return err
+		}
+		return apply(c.s.cfg.Store, c.ctx, c.account, group, user)
+	})
 }
 
-func (c *call) addUserToGroup() error {
-	group, user, err := c.groupAndUserParams()
-	if err != nil {
-		return err
-	}
-	return c.s.cfg.Store.AddUserToGroup(c.ctx, c.account, group, user)
-}
-
-func (c *call) removeUserFromGroup() error {
-	group, user, err := c.groupAndUserParams()
-	if err != nil {
-		return err
-	}
-	return c.s.cfg.Store.RemoveUserFromGroup(c.ctx, c.account, group, user)
-}
-
-func (c *call) getRole() error {
-	e, err := c.requestedEntity(access.Role)
-	if err == nil {
-		c.writeEntity("Role", e)
-	}
-	return err
-}
+func (c *call) getRole() error { return c.writeRequestedEntity(access.Role) }
 
 // modifyRole applies modify to the role specified in the request and stores the result.
 func (c *call) modifyRole(modify func(e *access.Entity)) error {

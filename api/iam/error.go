@@ -42,10 +42,9 @@ var statusByCode = map[string]int{
 // writeError writes the error response for err.
 func (s *Server) writeError(w http.ResponseWriter, c *call, err error) {
 	code, message := codeServiceFailure, "The request processing has failed because of an unknown error, exception or failure."
-	var signature *sigv4.Error
 	if e, ok := access.AsError(err); ok {
 		code, message = e.Code, e.Message
-	} else if errors.As(err, &signature) {
+	} else if signature, ok := errors.AsType[*sigv4.Error](err); ok {
 		code, message = signature.CodeAndMessage()
 	} else {
 		switch kind.Of(err) {

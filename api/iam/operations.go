@@ -38,8 +38,8 @@ func operationTable() map[string]operation {
 		"iam ListGroupsForUser":   {handle: withEntity(access.User, (*call).listGroupsForUser), resource: entityResource(access.User)},
 		"iam GetGroup":            {handle: withEntity(access.Group, (*call).getGroup), resource: entityResource(access.Group)},
 		"iam UpdateGroup":         {handle: renameHandler(access.Group), resource: entityResource(access.Group), mutates: true},
-		"iam AddUserToGroup":      {handle: (*call).addUserToGroup, resource: entityResource(access.Group), mutates: true},
-		"iam RemoveUserFromGroup": {handle: (*call).removeUserFromGroup, resource: entityResource(access.Group), mutates: true},
+		"iam AddUserToGroup":      {handle: membershipHandler((*access.Store).AddUserToGroup), resource: entityResource(access.Group), mutates: true},
+		"iam RemoveUserFromGroup": {handle: membershipHandler((*access.Store).RemoveUserFromGroup), resource: entityResource(access.Group), mutates: true},
 
 		"iam GetRole":                {handle: (*call).getRole, resource: entityResource(access.Role)},
 		"iam UpdateRole":             {handle: (*call).updateRole, resource: entityResource(access.Role), mutates: true},
@@ -52,18 +52,18 @@ func operationTable() map[string]operation {
 		"iam DeleteAccessKey":      {handle: with((*call).keyOwner, (*call).deleteAccessKey), resource: userOrCallerResource, mutates: true},
 		"iam GetAccessKeyLastUsed": {handle: (*call).getAccessKeyLastUsed, resource: keyOwnerResource},
 
-		"iam CreatePolicy":            {handle: (*call).createPolicy, resource: newPolicyResource, mutates: true},
+		"iam CreatePolicy":            {handle: withParam("PolicyName", (*call).createPolicy), resource: newPolicyResource, mutates: true},
 		"iam GetPolicy":               {handle: withPolicy((*call).getPolicy), resource: policyResource},
 		"iam ListPolicies":            {handle: (*call).listPolicies, resource: pathPrefixResource("policy")},
-		"iam DeletePolicy":            {handle: (*call).deletePolicy, resource: policyResource, mutates: true},
+		"iam DeletePolicy":            {handle: withParam("PolicyArn", (*call).deletePolicy), resource: policyResource, mutates: true},
 		"iam CreatePolicyVersion":     {handle: withPolicy((*call).createPolicyVersion), resource: policyResource, mutates: true},
 		"iam ListPolicyVersions":      {handle: withPolicy((*call).listPolicyVersions), resource: policyResource},
 		"iam GetPolicyVersion":        {handle: withPolicy((*call).getPolicyVersion), resource: policyResource},
-		"iam SetDefaultPolicyVersion": {handle: (*call).setDefaultPolicyVersion, resource: policyResource, mutates: true},
-		"iam DeletePolicyVersion":     {handle: (*call).deletePolicyVersion, resource: policyResource, mutates: true},
+		"iam SetDefaultPolicyVersion": {handle: withPolicy(policyVersionHandler((*access.Store).SetDefaultVersion)), resource: policyResource, mutates: true},
+		"iam DeletePolicyVersion":     {handle: withPolicy(policyVersionHandler((*access.Store).DeleteVersion)), resource: policyResource, mutates: true},
 		"iam ListEntitiesForPolicy":   {handle: withPolicy((*call).listEntitiesForPolicy), resource: policyResource},
-		"iam TagPolicy":               {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
-		"iam UntagPolicy":             {handle: (*call).updatePolicyTags, resource: policyResource, mutates: true},
+		"iam TagPolicy":               {handle: with((*call).tagUpdater, (*call).updatePolicyTags), resource: policyResource, mutates: true},
+		"iam UntagPolicy":             {handle: with((*call).tagUpdater, (*call).updatePolicyTags), resource: policyResource, mutates: true},
 		"iam ListPolicyTags":          {handle: withPolicy((*call).listPolicyTags), resource: policyResource},
 		"iam SimulateCustomPolicy":    {handle: (*call).simulateCustomPolicy},
 		"iam SimulatePrincipalPolicy": {handle: (*call).simulatePrincipalPolicy, resource: policySourceResource},
@@ -103,25 +103,30 @@ func kindTitle(k access.Kind) string { return strings.ToUpper(k.String()[:1]) + 
 func addEntityOperations(ops map[string]operation, k access.Kind) {
 	name := kindTitle(k)
 	one := entityResource(k)
-	add := func(action string, do func(*call, access.Kind) error, about func(*call) (resource, error), changes bool) {
-		ops["iam "+action] = operation{handle: func(c *call) error { return do(c, k) }, resource: about, mutates: changes}
+	withKind := func(handle func(*call, access.Kind) error) func(*call) error {
+		return func(c *call) error { return handle(c, k) }
 	}
-	add("Create"+name, (*call).createEntity, one, true)
-	add("Delete"+name, (*call).deleteEntity, one, true)
-	add("List"+name+"s", (*call).listEntities, pathPrefixResource(k.String()), false)
-	add("Put"+name+"Policy", (*call).putInlinePolicy, one, true)
-	add("Get"+name+"Policy", (*call).getInlinePolicy, one, false)
-	add("Delete"+name+"Policy", (*call).deleteInlinePolicy, one, true)
-	ops["iam List"+name+"Policies"] = operation{handle: withEntity(k, (*call).listInlinePolicies), resource: one}
-	add("Attach"+name+"Policy", (*call).attachPolicy, one, true)
-	add("Detach"+name+"Policy", (*call).detachPolicy, one, true)
-	ops["iam ListAttached"+name+"Policies"] = operation{handle: withEntity(k, (*call).listAttachedPolicies), resource: one}
+	add := func(action string, handle func(*call) error, about func(*call) (resource, error), changes bool) {
+		ops["iam "+action] = operation{handle: handle, resource: about, mutates: changes}
+	}
+	add("Create"+name, withKind((*call).createEntity), one, true)
+	add("Delete"+name, withParam(name+"Name", func(c *call, entity string) error {
+		return c.s.cfg.Store.Delete(c.ctx, c.account, k, entity, false)
+	}), one, true)
+	add("List"+name+"s", withKind((*call).listEntities), pathPrefixResource(k.String()), false)
+	add("Put"+name+"Policy", withEntityAndParam(k, "PolicyName", (*call).putInlinePolicy), one, true)
+	add("Get"+name+"Policy", withEntityAndParam(k, "PolicyName", (*call).getInlinePolicy), one, false)
+	add("Delete"+name+"Policy", withEntityAndParam(k, "PolicyName", (*call).deleteInlinePolicy), one, true)
+	add("List"+name+"Policies", withEntity(k, (*call).listInlinePolicies), one, false)
+	add("Attach"+name+"Policy", withEntityAndParam(k, "PolicyArn", (*call).attachPolicy), one, true)
+	add("Detach"+name+"Policy", withEntityAndParam(k, "PolicyArn", (*call).detachPolicy), one, true)
+	add("ListAttached"+name+"Policies", withEntity(k, (*call).listAttachedPolicies), one, false)
 	if k == access.Group { // groups have no tags, as on AWS
 		return
 	}
-	add("Tag"+name, (*call).updateTags, one, true)
-	add("Untag"+name, (*call).updateTags, one, true)
-	ops["iam List"+name+"Tags"] = operation{handle: withEntity(k, (*call).listTags), resource: one}
+	add("Tag"+name, withKind((*call).updateTags), one, true)
+	add("Untag"+name, withKind((*call).updateTags), one, true)
+	add("List"+name+"Tags", withEntity(k, (*call).listTags), one, false)
 }
 
 // resource describes the target of an operation. Policies are evaluated against it.
@@ -204,4 +209,21 @@ func with[T any](load func(*call) (T, error), handle func(*call, T) error) func(
 // withEntity returns a handler that passes the user, group or role of the request to handle.
 func withEntity(k access.Kind, handle func(*call, *access.Entity) error) func(*call) error {
 	return with(func(c *call) (*access.Entity, error) { return c.requestedEntity(k) }, handle)
+}
+
+// withParam returns a handler that passes the value of a required parameter to handle.
+func withParam(name string, handle func(*call, string) error) func(*call) error {
+	return with(func(c *call) (string, error) { return c.requiredParam(name) }, handle)
+}
+
+// withEntityAndParam is like withEntity, but also passes the value of a required parameter. The
+// parameter is checked first.
+func withEntityAndParam(k access.Kind, name string, handle func(*call, *access.Entity, string) error) func(*call) error {
+	return withParam(name, func(c *call, value string) error {
+		e, err := c.requestedEntity(k)
+		if err != nil {
+			return err
+		}
+		return handle(c, e, value)
+	})
 }

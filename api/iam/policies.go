@@ -11,70 +11,39 @@ import (
 	"holdfast/identity/access"
 )
 
-// entityAndPolicyParam returns the entity specified in the request and the value of the named
-// parameter. The parameter identifies a policy and is required.
-func (c *call) entityAndPolicyParam(k access.Kind, parameter string) (*access.Entity, string, error) {
-	p, err := c.requiredParam(parameter)
-	if err != nil {
-		return nil, "", err
-	}
-	e, err := c.requestedEntity(k)
-	return e, p, err
-}
-
-func (c *call) putInlinePolicy(k access.Kind) error {
-	e, name, err := c.entityAndPolicyParam(k, "PolicyName")
-	if err != nil {
-		return err
-	}
+func (c *call) putInlinePolicy(e *access.Entity, name string) error {
 	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.PutInline(c.ctx, c.account, k, e.Name, name, doc)
+	return c.s.cfg.Store.PutInline(c.ctx, c.account, e.Kind, e.Name, name, doc)
 }
 
-func (c *call) getInlinePolicy(k access.Kind) error {
-	e, name, err := c.entityAndPolicyParam(k, "PolicyName")
-	if err != nil {
-		return err
-	}
+func (c *call) getInlinePolicy(e *access.Entity, name string) error {
 	doc, ok := e.Inline[name]
 	if !ok {
-		return newAPIError(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", k, name)
+		return newAPIError(access.CodeNoSuchEntity, "The %s policy with name %s cannot be found.", e.Kind, name)
 	}
-	c.out.Elem(kindTitle(k)+"Name", e.Name)
+	c.out.Elem(kindTitle(e.Kind)+"Name", e.Name)
 	c.out.Elem("PolicyName", name)
 	c.out.writeDocument("PolicyDocument", doc)
 	return nil
 }
 
-func (c *call) deleteInlinePolicy(k access.Kind) error {
-	e, name, err := c.entityAndPolicyParam(k, "PolicyName")
-	if err != nil {
-		return err
-	}
-	return c.s.cfg.Store.DeleteInline(c.ctx, c.account, k, e.Name, name)
+func (c *call) deleteInlinePolicy(e *access.Entity, name string) error {
+	return c.s.cfg.Store.DeleteInline(c.ctx, c.account, e.Kind, e.Name, name)
 }
 
 func (c *call) listInlinePolicies(e *access.Entity) error {
 	return writePage(c, "PolicyNames", e.InlinePolicyNames(), func(s string) string { return s }, c.out.Text)
 }
 
-func (c *call) attachPolicy(k access.Kind) error {
-	e, arn, err := c.entityAndPolicyParam(k, "PolicyArn")
-	if err != nil {
-		return err
-	}
-	return c.s.cfg.Store.Attach(c.ctx, c.account, k, e.Name, arn)
+func (c *call) attachPolicy(e *access.Entity, arn string) error {
+	return c.s.cfg.Store.Attach(c.ctx, c.account, e.Kind, e.Name, arn)
 }
 
-func (c *call) detachPolicy(k access.Kind) error {
-	e, arn, err := c.entityAndPolicyParam(k, "PolicyArn")
-	if err != nil {
-		return err
-	}
-	return c.s.cfg.Store.Detach(c.ctx, c.account, k, e.Name, arn)
+func (c *call) detachPolicy(e *access.Entity, arn string) error {
+	return c.s.cfg.Store.Detach(c.ctx, c.account, e.Kind, e.Name, arn)
 }
 
 // listAttachedPolicies lists the managed policies attached to an entity. It omits policies that
@@ -99,11 +68,7 @@ func (c *call) listAttachedPolicies(e *access.Entity) error {
 
 func policyName(m *access.ManagedPolicy) string { return m.Name }
 
-func (c *call) createPolicy() error {
-	name, err := c.requiredParam("PolicyName")
-	if err != nil {
-		return err
-	}
+func (c *call) createPolicy(name string) error {
 	doc, err := c.policyParam("PolicyDocument")
 	if err != nil {
 		return err
@@ -186,20 +151,12 @@ func (c *call) listPolicies() error {
 		return err
 	}
 	count := func(m *access.ManagedPolicy) int { return attached[access.Attachment{ARN: m.ARN(), ID: m.ID}] }
-	attachedOnly, kept := c.param("OnlyAttached") == "true", all[:0]
-	for _, m := range all {
-		if !none && (count(m) > 0 || !attachedOnly) {
-			kept = append(kept, m)
-		}
-	}
+	attachedOnly := c.param("OnlyAttached") == "true"
+	kept := slices.DeleteFunc(all, func(m *access.ManagedPolicy) bool { return none || attachedOnly && count(m) == 0 })
 	return writePage(c, "Policies", kept, policyName, func(m *access.ManagedPolicy) { c.writePolicyFields(m, count(m)) })
 }
 
-func (c *call) deletePolicy() error {
-	arn, err := c.requiredParam("PolicyArn")
-	if err != nil {
-		return err
-	}
+func (c *call) deletePolicy(arn string) error {
 	return c.s.cfg.Store.DeletePolicy(c.ctx, c.account, arn, false)
 }
 
@@ -251,24 +208,15 @@ func (c *call) getPolicyVersion(m *access.ManagedPolicy) error {
 	return nil
 }
 
-func (c *call) setDefaultPolicyVersion() error {
-	return c.applyToPolicyVersion(c.s.cfg.Store.SetDefaultVersion)
-}
-
-func (c *call) deletePolicyVersion() error {
-	return c.applyToPolicyVersion(c.s.cfg.Store.DeleteVersion)
-}
-
-func (c *call) applyToPolicyVersion(apply func(ctx context.Context, account, arn, version string) error) error {
-	m, err := c.requestedPolicy()
-	if err != nil {
-		return err
+// policyVersionHandler returns a handler that calls apply for the requested policy version.
+func policyVersionHandler(apply func(s *access.Store, ctx context.Context, account, arn, version string) error) func(*call, *access.ManagedPolicy) error {
+	return func(c *call, m *access.ManagedPolicy) error {
+		version, err := c.requiredParam("VersionId")
+		if err != nil {
+			return err
+		}
+		return apply(c.s.cfg.Store, c.ctx, c.account, m.ARN(), version)
 	}
-	version, err := c.requiredParam("VersionId")
-	if err != nil {
-		return err
-	}
-	return apply(c.ctx, c.account, m.ARN(), version)
 }
 
 func (c *call) listEntitiesForPolicy(m *access.ManagedPolicy) error {
@@ -300,16 +248,12 @@ func (c *call) listEntitiesForPolicy(m *access.ManagedPolicy) error {
 	return nil
 }
 
-func (c *call) updatePolicyTags() error {
-	f, err := c.tagUpdater()
-	if err != nil {
-		return err
-	}
+func (c *call) updatePolicyTags(update func([]access.Tag) []access.Tag) error {
 	m, err := c.requestedPolicy()
 	if err != nil {
 		return err
 	}
-	return c.s.cfg.Store.UpdatePolicyTags(c.ctx, c.account, m.ARN(), f)
+	return c.s.cfg.Store.UpdatePolicyTags(c.ctx, c.account, m.ARN(), update)
 }
 
 func (c *call) listPolicyTags(m *access.ManagedPolicy) error {

@@ -19,12 +19,12 @@ func addProviderOperations(ops map[string]operation) {
 	ops["iam CreateOpenIDConnectProvider"] = operation{handle: (*call).createProvider, resource: newProviderResource, mutates: true}
 	ops["iam ListOpenIDConnectProviders"] = operation{handle: (*call).listProviders}
 	add("GetOpenIDConnectProvider", with((*call).requestedProvider, (*call).getProvider), false)
-	add("DeleteOpenIDConnectProvider", (*call).deleteProvider, true)
+	add("DeleteOpenIDConnectProvider", withParam(parameterProvider, (*call).deleteProvider), true)
 	add("UpdateOpenIDConnectProviderThumbprint", (*call).updateThumbprint, true)
-	add("AddClientIDToOpenIDConnectProvider", (*call).addClientID, true)
-	add("RemoveClientIDFromOpenIDConnectProvider", (*call).removeClientID, true)
-	add("TagOpenIDConnectProvider", (*call).updateProviderTags, true)
-	add("UntagOpenIDConnectProvider", (*call).updateProviderTags, true)
+	add("AddClientIDToOpenIDConnectProvider", withParam("ClientID", (*call).addClientID), true)
+	add("RemoveClientIDFromOpenIDConnectProvider", withParam("ClientID", (*call).removeClientID), true)
+	add("TagOpenIDConnectProvider", with((*call).tagUpdater, (*call).updateProviderTags), true)
+	add("UntagOpenIDConnectProvider", with((*call).tagUpdater, (*call).updateProviderTags), true)
 	add("ListOpenIDConnectProviderTags", with((*call).requestedProvider, (*call).listProviderTags), false)
 }
 
@@ -116,15 +116,11 @@ func (c *call) getProvider(p *access.Provider) error {
 }
 
 // deleteProvider deletes a provider. As on AWS, it succeeds if the provider does not exist.
-func (c *call) deleteProvider() error {
-	arn, err := c.requiredParam(parameterProvider)
-	if err != nil {
+func (c *call) deleteProvider(arn string) error {
+	if err := c.s.cfg.Store.DeleteProvider(c.ctx, c.account, arn); !access.IsNotFound(err) {
 		return err
 	}
-	if err = c.s.cfg.Store.DeleteProvider(c.ctx, c.account, arn); access.IsNotFound(err) {
-		return nil
-	}
-	return err
+	return nil
 }
 
 func (c *call) modifyProvider(modify func(p *access.Provider)) error {
@@ -144,11 +140,7 @@ func (c *call) updateThumbprint() error {
 }
 
 // addClientID adds a client ID to a provider. As on AWS, it succeeds if the ID is already present.
-func (c *call) addClientID() error {
-	id, err := c.requiredParam("ClientID")
-	if err != nil {
-		return err
-	}
+func (c *call) addClientID(id string) error {
 	return c.modifyProvider(func(p *access.Provider) {
 		if !slices.Contains(p.ClientIDs, id) {
 			p.ClientIDs = append(p.ClientIDs, id)
@@ -156,22 +148,14 @@ func (c *call) addClientID() error {
 	})
 }
 
-func (c *call) removeClientID() error {
-	id, err := c.requiredParam("ClientID")
-	if err != nil {
-		return err
-	}
+func (c *call) removeClientID(id string) error {
 	return c.modifyProvider(func(p *access.Provider) {
 		p.ClientIDs = slices.DeleteFunc(p.ClientIDs, func(have string) bool { return have == id })
 	})
 }
 
-func (c *call) updateProviderTags() error {
-	f, err := c.tagUpdater()
-	if err != nil {
-		return err
-	}
-	return c.modifyProvider(func(p *access.Provider) { p.Tags = f(p.Tags) })
+func (c *call) updateProviderTags(update func([]access.Tag) []access.Tag) error {
+	return c.modifyProvider(func(p *access.Provider) { p.Tags = update(p.Tags) })
 }
 
 func (c *call) listProviderTags(p *access.Provider) error {

@@ -33,9 +33,8 @@ func (c *call) getAccountSummary() error {
 	if err != nil {
 		return err
 	}
-	names := slices.Sorted(maps.Keys(counts))
 	c.out.writeElement("SummaryMap", func() {
-		for _, n := range names {
+		for _, n := range slices.Sorted(maps.Keys(counts)) {
 			c.out.Open("entry")
 			c.out.Elem("key", n)
 			c.out.Number("value", int64(counts[n]))
