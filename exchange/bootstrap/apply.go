@@ -249,32 +249,23 @@ func (a *Applier) bucketSteps(name string) []step {
 
 // isSettingAbsent reports whether err means that the bucket exists but lacks the requested setting.
 func isSettingAbsent(err error) bool {
-	var e *client.Error
-	return errors.As(err, &e) && e.Status == http.StatusNotFound && e.Code != "NoSuchBucket"
+	return client.IsStatus(err, http.StatusNotFound) && !client.IsCode(err, "NoSuchBucket")
 }
 
 func (a *Applier) ensureBucket(ctx context.Context, name string, b *Bucket) (bool, error) {
-	res, err := a.S3.Do(ctx, http.MethodHead, name, "", nil, nil, nil)
-	var e *client.Error
-	switch {
-	case err == nil:
-		res.Body.Close()
-		return false, nil
+	_, err := a.S3.DoHeader(ctx, http.MethodHead, name, "", nil, nil, nil)
 	// On status 400, continue so that the PUT below returns a detailed error.
-	case !errors.As(err, &e) || e.Status != http.StatusNotFound && e.Status != http.StatusBadRequest:
+	if !client.IsStatus(err, http.StatusNotFound, http.StatusBadRequest) {
 		return false, err
 	}
 	h := http.Header{}
 	if b.ObjectLock {
 		h.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
-	if res, err = a.S3.Do(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
+	if _, err = a.S3.DoHeader(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
 		return false, fmt.Errorf("invalid bucket name (use 3 to 63 lowercase letters, digits, dots and hyphens): %w", err)
-	} else if err != nil {
-		return false, err
 	}
-	res.Body.Close()
-	return true, nil
+	return err == nil, err
 }
 
 // setting is a bucket configuration document. An empty document removes the setting.

@@ -47,7 +47,7 @@ func parseBucket(v yamlfile.Value, legacy bool) (b Bucket, err error) {
 			if err != nil || legacy && text == "" {
 				return err
 			}
-			b.Encryption, err = parseEncryption(v)
+			b.Encryption, err = parseEncryption(text, v.Line())
 			return err
 		},
 		"tags": func(v yamlfile.Value) error {
@@ -88,11 +88,7 @@ func parseBucket(v yamlfile.Value, legacy bool) (b Bucket, err error) {
 // encryption.
 const noEncryption = "none"
 
-func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {
-	text, err := v.Text()
-	if err != nil {
-		return nil, err
-	}
+func parseEncryption(text string, line int) (*encryption.Config, error) {
 	word, key, _ := strings.Cut(strings.TrimPrefix(strings.ToLower(text), "aws:"), ":")
 	switch {
 	case strings.EqualFold(text, noEncryption):
@@ -102,7 +98,7 @@ func parseEncryption(v yamlfile.Value) (*encryption.Config, error) {
 	case word == "kms" && strings.HasPrefix(strings.ToLower(text), string(encryption.SSEKMS)):
 		return &encryption.Config{Algorithm: encryption.SSEKMS, KeyID: text[len(text)-len(key):]}, nil
 	}
-	return nil, fmt.Errorf("line %d: encryption must be AES256, aws:kms, aws:kms:KEY or none", v.Line())
+	return nil, fmt.Errorf("line %d: encryption must be AES256, aws:kms, aws:kms:KEY or none", line)
 }
 
 func parseExpiration(v yamlfile.Value) (e Expiration, err error) {

@@ -88,8 +88,8 @@ func parseSection[T any](f *File, entryType string, v yamlfile.Value, dst map[st
 
 // parseTopLevel parses the fields of v and records each error as a problem.
 func (f *File) parseTopLevel(entry string, v yamlfile.Value, parsers map[string]func(yamlfile.Value) error) {
-	if err := parseFields(v, parsers); err != nil {
-		for _, err := range unjoin(err) {
+	if joined, ok := parseFields(v, parsers).(interface{ Unwrap() []error }); ok { // see errors.Join
+		for _, err := range joined.Unwrap() {
 			f.addProblem(entry, err)
 		}
 	}
@@ -114,13 +114,6 @@ func parseFields(v yamlfile.Value, parsers map[string]func(yamlfile.Value) error
 		}
 	}
 	return errors.Join(errs...)
-}
-
-func unjoin(err error) []error {
-	if all, ok := err.(interface{ Unwrap() []error }); ok {
-		return all.Unwrap()
-	}
-	return []error{err}
 }
 
 // AddBuckets adds the named buckets to f with default settings. It skips buckets that f already

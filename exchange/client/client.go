@@ -64,8 +64,14 @@ func (e *Error) Error() string {
 
 // IsCode reports whether err is an error response with one of the given codes.
 func IsCode(err error, codes ...string) bool {
-	var e *Error
-	return errors.As(err, &e) && slices.Contains(codes, e.Code)
+	e, ok := errors.AsType[*Error](err)
+	return ok && slices.Contains(codes, e.Code)
+}
+
+// IsStatus reports whether err is an Error with one of the given HTTP statuses.
+func IsStatus(err error, statuses ...int) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && slices.Contains(statuses, e.Status)
 }
 
 // Client sends path-style requests to an S3 store. It does not follow redirects.
@@ -147,6 +153,15 @@ func (c *Client) Do(ctx context.Context, method, bucket, key string, query url.V
 		r = bytes.NewReader(body)
 	}
 	return c.send(ctx, method, bucket, key, query, header, r, int64(len(body)), hex.EncodeToString(sum[:]))
+}
+
+// DoHeader is like Do, but discards the response body and returns only the headers.
+func (c *Client) DoHeader(ctx context.Context, method, bucket, key string, query url.Values, header http.Header, body []byte) (http.Header, error) {
+	res, err := c.Do(ctx, method, bucket, key, query, header, body)
+	if err != nil {
+		return nil, err
+	}
+	return res.Header, res.Body.Close()
 }
 
 // ServiceHeader sends a ListBuckets request with the given header, and returns the value of the

@@ -95,9 +95,6 @@ func (c *Client) Copy(ctx context.Context, bucket, key string, src *Version, hea
 
 // Abort cancels the upload and discards its parts.
 func (u *Upload) Abort(ctx context.Context) error {
-	res, err := u.client.Do(ctx, http.MethodDelete, u.bucket, u.key, url.Values{"uploadId": {u.id}}, nil, nil)
-	if err != nil {
-		return err
-	}
-	return res.Body.Close()
+	_, err := u.client.DoHeader(ctx, http.MethodDelete, u.bucket, u.key, url.Values{"uploadId": {u.id}}, nil, nil)
+	return err
 }

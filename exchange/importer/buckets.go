@@ -31,11 +31,9 @@ func (r *jobRunner) claimBucket(ctx context.Context, state *BucketState) error {
 		} else if f.text != nil {
 			header.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 		}
-		res, err := r.local.Do(ctx, http.MethodPut, state.Bucket, "", nil, header, nil)
-		if err != nil {
+		if _, err := r.from.ownerClient.DoHeader(ctx, http.MethodPut, state.Bucket, "", nil, header, nil); err != nil {
 			return fmt.Errorf("creating the bucket: %w", err)
 		}
-		res.Body.Close()
 	}
 	*state = BucketState{Source: state.Source, Bucket: state.Bucket} // discard the progress of any earlier import
 	return r.blockWrites(ctx, state.Bucket)
@@ -66,14 +64,14 @@ func (i *Importer) checkDestination(ctx context.Context, src *remote, bucket str
 // bucket from the import or stopped the import, blockWrites makes the bucket writable again and
 // returns an error.
 func (r *jobRunner) blockWrites(ctx context.Context, bucket string) error {
-	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.source.Name)}}); err != nil {
+	if _, err := r.i.cfg.Engine.UpdateBucket(ctx, bucket, object.BucketChange{Documents: map[string][]byte{Setting: []byte(r.from.name)}}); err != nil {
 		return err
 	}
-	j, err := r.i.loadJob(ctx, r.source.Name)
+	j, err := r.i.loadJob(ctx, r.from.name)
 	if err == nil && j.State != Stopped && slices.Contains(j.Buckets, bucket) {
 		return nil
 	}
-	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.abandonBuckets(ctx, r.source.Name, []string{bucket}))
+	return errors.Join(errors.New("the bucket is no longer part of an active import"), err, r.i.abandonBuckets(ctx, r.from.name, []string{bucket}))
 }
 
 // checkImportable returns an error if any bucket of the job cannot be copied, so that the operator

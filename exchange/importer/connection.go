@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"crypto/subtle"
+	"slices"
 
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
@@ -18,11 +19,9 @@ func (i *Importer) loadSource(ctx context.Context, name string) (*Source, string
 	if err != nil {
 		return nil, "", err
 	}
-	for n := range all {
-		if all[n].Name == name {
-			key, err := i.box.Open(all[n].Sealed, name)
-			return &all[n], string(key), err
-		}
+	if n := slices.IndexFunc(all, func(s Source) bool { return s.Name == name }); n >= 0 {
+		key, err := i.box.Open(all[n].Sealed, name)
+		return &all[n], string(key), err
 	}
 	return nil, "", kind.New(kind.NotFound, "Source %q does not exist. Add it with: holdfast admin import source add %s", name, plaintext.ShellWord(name, "NAME"))
 }
@@ -32,11 +31,7 @@ func (i *Importer) connect(ctx context.Context, name string) (*remote, error) {
 	if err != nil {
 		return nil, err
 	}
-	return i.connectTo(ctx, s, key)
-}
-
-func (i *Importer) connectTo(ctx context.Context, s *Source, secretKey string) (*remote, error) {
-	r, err := newRemote(s, secretKey)
+	r, err := newRemote(s, key)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +41,7 @@ func (i *Importer) connectTo(ctx context.Context, s *Source, secretKey string) (
 	}
 	r.localAccount = i.cfg.Users.FirstAccount()
 	r.owner = r.localAccount.Canonical
-	return r, i.selectOwner(ctx, r, s, secretKey)
+	return r, i.selectOwner(ctx, r, s, key)
 }
 
 // selectOwner chooses the local account that will own the imported buckets. It prefers an account

@@ -32,12 +32,11 @@ func (r *remote) detectCluster(ctx context.Context) (*clusterInfo, error) {
 	if r.cluster != nil {
 		return r.cluster, nil
 	}
-	res, err := r.Do(ctx, http.MethodGet, "", "", nil, nil, nil)
+	header, err := r.DoHeader(ctx, http.MethodGet, "", "", nil, nil, nil)
 	if err != nil {
 		return nil, err
 	}
-	res.Body.Close()
-	found := &clusterInfo{isHoldfast: res.Header.Get("Server") == "Holdfast"}
+	found := &clusterInfo{isHoldfast: header.Get("Server") == "Holdfast"}
 	text, err := r.DoDocument(ctx, http.MethodGet, adminAPI, accountsPath, url.Values{}, nil)
 	if found.isHoldfast && errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
 		return nil, errors.Join(err, ctx.Err())
@@ -127,7 +126,7 @@ func (i *Importer) ensureRootKeyUser(ctx context.Context, name string, result *I
 	account := i.cfg.Users.FirstAccount().ID
 	canned, _ := policy.FindCanned(rootPolicy)
 	e, err := i.cfg.Users.Get(ctx, account, access.User, name)
-	if refused, ok := access.AsError(err); ok && refused.Code == access.CodeNoSuchEntity {
+	if access.IsNotFound(err) {
 		if _, err = i.cfg.Users.Create(ctx, access.Entity{Kind: access.User, Account: account, Name: name}); err == nil {
 			err = i.cfg.Users.Attach(ctx, account, access.User, name, canned.ARN)
 		}

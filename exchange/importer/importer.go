@@ -31,7 +31,7 @@ type Config struct {
 	S3   http.Handler
 	Root sigv4.Credentials
 	// Users receives imported users. If it is nil, users cannot be imported.
-	Users Users
+	Users *access.Store
 	// CheckMasterKey returns an error if objects cannot be encrypted with the given SSE-KMS key. If
 	// it is nil, all keys are assumed to be usable.
 	CheckMasterKey func(ctx context.Context, keyID string) error

@@ -29,24 +29,24 @@ func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report f
 	running.SetLimit(parallel)
 	w := &passRunner{copier: c, pass: p, report: report, running: running}
 	lister := &localLister{engine: c.to, bucket: c.bucket, after: p.After}
-	err := c.from.walkKeys(ctx, c.bucket, p.After, func(h keyHistory) error {
-		gone, local, err := lister.advanceTo(ctx, h.key)
-		if err != nil {
-			return err
-		}
+	// advanceTo returns the local versions of key, and starts the removal of the local keys before it.
+	advanceTo := func(key string) ([]object.VersionEntry, error) {
+		gone, local, err := lister.advanceTo(ctx, key)
 		for _, g := range gone {
 			w.start(ctx, keyHistory{key: g[0].Key}, g)
+		}
+		return local, err
+	}
+	err := c.from.walkKeys(ctx, c.bucket, p.After, func(h keyHistory) error {
+		local, err := advanceTo(h.key)
+		if err != nil {
+			return err
 		}
 		w.start(ctx, h, local)
 		return context.Cause(ctx)
 	})
 	if err == nil { // handle local keys that sort after the source's last key
-		var gone [][]object.VersionEntry
-		if gone, _, err = lister.advanceTo(ctx, ""); err == nil {
-			for _, g := range gone {
-				w.start(ctx, keyHistory{key: g[0].Key}, g)
-			}
-		}
+		_, err = advanceTo("")
 	}
 	if running.Wait() != nil || parent.Err() != nil {
 		err = context.Cause(ctx)

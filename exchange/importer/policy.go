@@ -66,8 +66,7 @@ func translateMinIOPolicy(doc []byte, isBucketPolicy bool) translatedPolicy {
 		t.expandStatement(s, isBucketPolicy)
 	}
 	if len(t.added) > 0 {
-		slices.Sort(t.added)
-		t.added, t.text = slices.Compact(t.added), print()
+		t.added, t.text = union(t.added, nil), print()
 	}
 	return t
 }

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,9 +29,7 @@ const (
 // jobRunner runs one import job on this node.
 type jobRunner struct {
 	i             *Importer
-	source        *Source
 	from          *remote
-	local         *client.Client // local S3 API, authenticated as the bucket owner
 	limit         jobs.RateLimiter
 	countDuration time.Duration // time spent counting stubs since the last pause
 	userExport    *userExport   // nil until a bucket policy refers to a user or role
@@ -110,18 +109,14 @@ func (r *jobRunner) step(ctx context.Context) (err error) {
 
 // connect reloads the source definition and replaces the connection.
 func (r *jobRunner) connect(ctx context.Context, source string) error {
-	s, key, err := r.i.loadSource(ctx, source)
-	if err != nil {
-		return err
-	}
-	from, err := r.i.connectTo(ctx, s, key)
+	from, err := r.i.connect(ctx, source)
 	if err != nil {
 		return err
 	}
 	if r.from != nil {
 		r.from.Close()
 	}
-	r.source, r.from, r.local = s, from, from.ownerClient
+	r.from = from
 	return nil
 }
 
@@ -141,10 +136,7 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 		names = union(names, slices.Collect(maps.Keys(states)))
 	}
 	for _, name := range names {
-		m := states[name]
-		if m == nil {
-			m = &BucketState{Source: job.Source, Bucket: name}
-		}
+		m := cmp.Or(states[name], &BucketState{Source: job.Source, Bucket: name})
 		if job.State == Switching && m.Current.Ended.IsZero() && !m.Current.SwitchRequestedAt.Equal(job.SwitchRequestedAt) {
 			m.Current = Pass{Number: m.Current.Number} // restart, because keys already compared may have changed
 		}
@@ -156,9 +148,7 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 			if ctx.Err() != nil {
 				return failed, ctx.Err()
 			}
-			if first == nil {
-				first = fmt.Errorf("bucket %s: %w", name, err)
-			}
+			first = cmp.Or(first, fmt.Errorf("bucket %s: %w", name, err))
 			continue
 		}
 		if m.Last != nil {
@@ -202,9 +192,8 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 	}
 	if state.Total == nil {
 		counting, cancel := context.WithTimeout(ctx, planTimeout)
-		total := r.from.countBucket(counting, state.Bucket)
+		state.Total = new(r.from.countBucket(counting, state.Bucket))
 		cancel()
-		state.Total = &total
 	}
 	state.WaitReason = ""
 	r.saveProgress(ctx, state)
@@ -229,13 +218,12 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 		return err
 	}
 	state.Current.Ended = time.Now().UTC()
-	last := state.Current
-	state.Last = &last
-	if last.FullVerify {
+	state.Last = new(state.Current)
+	if state.Last.FullVerify {
 		if state.DifferingSettings, err = r.diffSettings(ctx, state.Bucket, job.State == Switched); err != nil {
 			return err
 		}
-		state.Verified = &last
+		state.Verified = state.Last
 	}
 	r.saveProgress(ctx, state)
 	return nil

@@ -43,10 +43,10 @@ func (c *copier) openSealed(ctx context.Context, method string, v *version) (a *
 		return nil, nil, errCustomerKeyRequired
 	}
 	res, err := c.from.Do(ctx, method, c.bucket, v.Key, url.Values{"versionId": {v.Name}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil) //nolint:bodyclose // the caller closes it
-	switch refusal, _ := errors.AsType[*client.Error](err); {
-	case refusal != nil && refusal.Status == http.StatusNotFound:
+	switch {
+	case client.IsStatus(err, http.StatusNotFound):
 		return nil, nil, fmt.Errorf("%w: %w", errSourceChanged, err)
-	case refusal != nil && refusal.Status == http.StatusBadRequest: // the source has yet to import the data itself
+	case client.IsStatus(err, http.StatusBadRequest): // the source has yet to import the data itself
 		return nil, nil, errCustomerKeyRequired
 	case err != nil:
 		return nil, nil, err

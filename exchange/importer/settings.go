@@ -129,18 +129,10 @@ func checkPolicy(bucket, doc string) error {
 // permissionError converts a 403 response to an error that names the missing permission. It returns
 // nil for any other error.
 func permissionError(err error, permission string) error {
-	var s3Err *client.Error
-	if errors.As(err, &s3Err) && s3Err.Status == http.StatusForbidden {
+	if client.IsStatus(err, http.StatusForbidden) {
 		return fmt.Errorf("the source credentials lack the %s permission: %w", permission, err)
 	}
 	return nil
-}
-
-// hasUnsupportedStatus reports whether err is a response whose HTTP status means that the source
-// does not implement the request. Stores use different error codes for this, or none.
-func hasUnsupportedStatus(err error) bool {
-	var s3Err *client.Error
-	return errors.As(err, &s3Err) && (s3Err.Status == http.StatusNotImplemented || s3Err.Status == http.StatusMethodNotAllowed)
 }
 
 // isAbsent reports whether a response means that the setting is not configured on the bucket.
@@ -166,7 +158,9 @@ func (r *remote) fetchSetting(ctx context.Context, bucket string, s *setting) (c
 	switch {
 	case s.isAbsent(text, err):
 		return convertedSetting{absent: true}, nil
-	case client.IsCode(err, "NotImplemented", "MethodNotAllowed"), !s.required && hasUnsupportedStatus(err):
+	// Stores use different error codes for a request that they do not implement, or none.
+	case client.IsCode(err, "NotImplemented", "MethodNotAllowed"),
+		!s.required && client.IsStatus(err, http.StatusNotImplemented, http.StatusMethodNotAllowed):
 		return convertedSetting{}, nil
 	case err == nil && s.convert != nil:
 		return s.convert(ctx, r, text)

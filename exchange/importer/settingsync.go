@@ -93,7 +93,7 @@ func (r *jobRunner) applySetting(ctx context.Context, state *BucketState, s *set
 		r.saveProgress(ctx, state) // save first, so that after a crash the next leader knows that the setting was imported
 	}
 	if err == nil {
-		_, err = r.local.DoDocument(ctx, http.MethodPut, state.Bucket, "", url.Values{s.name: {""}}, doc)
+		_, err = r.from.ownerClient.DoDocument(ctx, http.MethodPut, state.Bucket, "", url.Values{s.name: {""}}, doc)
 	}
 	if err != nil {
 		state.ImportedSettings = before
@@ -117,17 +117,16 @@ func (r *jobRunner) removeSetting(ctx context.Context, state *BucketState, s *se
 	case "notification":
 		method, body = http.MethodPut, []byte("<NotificationConfiguration/>")
 	}
-	res, err := r.local.Do(ctx, method, state.Bucket, "", url.Values{s.name: {""}}, header, body)
-	if err != nil {
+	if _, err := r.from.ownerClient.DoHeader(ctx, method, state.Bucket, "", url.Values{s.name: {""}}, header, body); err != nil {
 		return fmt.Errorf("cannot remove a setting that was deleted at the source: %w", err)
 	}
 	state.ImportedSettings = slices.DeleteFunc(state.ImportedSettings, func(name string) bool { return name == s.name })
-	return res.Body.Close()
+	return nil
 }
 
 // settingMatches reports whether the local bucket's setting is equivalent to the given document.
 func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *setting, doc []byte) bool {
-	here, err := r.local.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
+	here, err := r.from.ownerClient.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
 	if err != nil {
 		return false
 	}
@@ -140,7 +139,7 @@ func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *settin
 
 // hasSetting reports whether the setting is configured on the local bucket, with any value.
 func (r *jobRunner) hasSetting(ctx context.Context, bucket string, s *setting) bool {
-	text, err := r.local.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
+	text, err := r.from.ownerClient.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
 	return err == nil && !s.isAbsent(text, nil)
 }
 

@@ -75,10 +75,12 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 		return a, closeBody, nil
 	}
 	if parseChecksum(res.Header) != nil { // this checksum covers only the first part
-		if a.Checksum, err = r.fetchChecksum(ctx, bucket, v); err != nil {
+		whole, err := r.headObject(ctx, bucket, v)
+		if err != nil {
 			closeBody()
 			return nil, nil, err
 		}
+		a.Checksum = parseChecksum(whole)
 	}
 	a.Parts = make([]object.AdoptedPart, parts)
 	a.Parts[0] = object.AdoptedPart{Number: 1, Open: bodyOpener(res)}
@@ -98,8 +100,7 @@ func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a 
 // affects only one object. For example, MinIO returns SlowDownRead when too many shards of an
 // object are corrupt.
 func (r *remote) isObjectUnreadable(ctx context.Context, err error) bool {
-	var s3Err *client.Error
-	if !errors.As(err, &s3Err) || s3Err.Code == "" {
+	if s3Err, ok := errors.AsType[*client.Error](err); !ok || s3Err.Code == "" {
 		return false
 	}
 	_, err = r.bucketNames(ctx)
@@ -157,23 +158,13 @@ func (r *remote) requestHeaders(v *version) (http.Header, error) {
 	})
 }
 
-// fetchChecksum returns the checksum of an entire multipart object.
-func (r *remote) fetchChecksum(ctx context.Context, bucket string, v *version) (*object.ChecksumValue, error) {
-	h, err := r.headObject(ctx, bucket, v)
-	return parseChecksum(h), err
-}
-
 // headObject returns the response headers of a HEAD request for v.
 func (r *remote) headObject(ctx context.Context, bucket string, v *version) (http.Header, error) {
 	h, err := r.requestHeaders(v)
 	if err != nil {
 		return nil, err
 	}
-	res, err := r.Do(ctx, http.MethodHead, bucket, v.Key, url.Values{"versionId": {v.Name}}, h, nil)
-	if err != nil {
-		return nil, err
-	}
-	return res.Header, res.Body.Close()
+	return r.DoHeader(ctx, http.MethodHead, bucket, v.Key, url.Values{"versionId": {v.Name}}, h, nil)
 }
 
 // isETagMD5 reports whether the object's ETag is the MD5 digest of its data. This is true unless

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"slices"
 	"time"
 
 	"holdfast/internal/kind"
@@ -137,7 +138,7 @@ func (p *Pass) addResult(history *keyHistory, result *keyResult) {
 	}
 	p.Failed++
 	if len(p.Failures) < maxFailures {
-		p.Failures = append(p.Failures[:len(p.Failures):len(p.Failures)], Failure{Key: history.key, Reason: result.err.Error()})
+		p.Failures = append(slices.Clip(p.Failures), Failure{Key: history.key, Reason: result.err.Error()})
 	}
 }
 

@@ -2,6 +2,7 @@ package importer
 
 import (
 	"context"
+	"slices"
 
 	"holdfast/internal/kind"
 	"holdfast/internal/plaintext"
@@ -21,10 +22,8 @@ func (i *Importer) loadJob(ctx context.Context, source string) (*Job, error) {
 	if err != nil {
 		return nil, err
 	}
-	for n := range all {
-		if all[n].Source == source {
-			return &all[n], nil
-		}
+	if n := slices.IndexFunc(all, func(j Job) bool { return j.Source == source }); n >= 0 {
+		return &all[n], nil
 	}
 	return nil, jobNotFoundError(source)
 }

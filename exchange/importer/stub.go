@@ -27,9 +27,8 @@ func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objec
 	a := &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, Modified: v.Modified, ETag: v.ETag, Size: v.Size,
 		Origin: &metapb.Origin{Source: r.name, Version: v.Name}}
 	h, err := r.headObject(ctx, bucket, v)
-	var s3Err *client.Error
 	// Treat status 400 as a sign of SSE-C, because HEAD responses carry no error code.
-	if errors.As(err, &s3Err) && s3Err.Status == http.StatusBadRequest {
+	if client.IsStatus(err, http.StatusBadRequest) {
 		a.Origin.Customer = true
 		a.Attributes, err = r.attributesWithoutKey(ctx, bucket, v, objectLock)
 		return a, err
@@ -101,8 +100,7 @@ func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (warn
 	if n < 0 {
 		return nil, nil
 	}
-	example := newVersion(&page.Versions[n])
-	v := &example
+	v := new(newVersion(&page.Versions[n]))
 	if _, err := r.fetchTags(ctx, bucket, v); permissionError(err, "") != nil {
 		warnings = append(warnings, fmt.Sprintf("object tags: %v", permissionError(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
 	}

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,10 +58,7 @@ func (r *jobRunner) openBuckets(ctx context.Context, job *Job) error {
 		return err
 	}
 	for _, name := range job.Buckets {
-		m := states[name]
-		if m == nil {
-			m = &BucketState{Source: job.Source, Bucket: name}
-		}
+		m := cmp.Or(states[name], &BucketState{Source: job.Source, Bucket: name})
 		if failed := r.openBucket(ctx, m); failed != nil {
 			err = fmt.Errorf("bucket %s: %w", name, failed)
 		}

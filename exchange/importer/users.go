@@ -9,56 +9,12 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"time"
 
 	"holdfast/exchange/client"
 	"holdfast/identity/access"
-	"holdfast/identity/policy"
-	"holdfast/identity/sigv4"
 	"holdfast/internal/kind"
 	"holdfast/internal/plaintext"
 )
-
-// Users stores users, groups, policies and access keys. It is implemented by *access.Store.
-type Users interface {
-	entityStore
-	policyStore
-	keyStore
-	FirstAccount() access.Account
-	Import(ctx context.Context, key *access.Importer, sealed []byte, o access.ImportOptions) (*access.ImportResult, error)
-	ConflictingPrincipals(ctx context.Context, key *access.Importer, sealed []byte, principals []policy.PrincipalRef) ([]string, error)
-}
-
-type entityStore interface {
-	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
-	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
-	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
-	List(ctx context.Context, account string, k access.Kind, pathPrefix string) ([]*access.Entity, error)
-	Delete(ctx context.Context, account string, k access.Kind, name string, force bool) error
-	Members(ctx context.Context, g *access.Entity) ([]*access.Entity, error)
-	AddUserToGroup(ctx context.Context, account, group, user string) error
-	RemoveUserFromGroup(ctx context.Context, account, group, user string) error
-}
-
-type policyStore interface {
-	CreatePolicy(ctx context.Context, m access.ManagedPolicy, doc string) (*access.ManagedPolicy, error)
-	PolicyByName(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
-	ReplacePolicy(ctx context.Context, account, arn, doc string) error
-	DeletePolicy(ctx context.Context, account, arn string, force bool) error
-	EntitiesWithPolicy(ctx context.Context, account string, m *access.ManagedPolicy) ([]*access.Entity, error)
-	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
-	Detach(ctx context.Context, account string, k access.Kind, name, arn string) error
-}
-
-type keyStore interface {
-	ValidateKey(spec access.KeySpec) error
-	CreateKey(ctx context.Context, account, user string, spec *access.KeySpec, expires time.Time) (*access.Key, sigv4.Credentials, error)
-	Key(ctx context.Context, accessKey string) (*access.Key, error)
-	Keys(ctx context.Context, account, user string) ([]*access.Key, error)
-	ChangeKey(ctx context.Context, account, user, accessKey string, change access.KeyChange) error
-	DeleteKey(ctx context.Context, account, user, accessKey string) error
-	Lookup(ctx context.Context, accessKey string) (sigv4.Credentials, bool, error)
-}
 
 // ImportedUsers summarizes the result of ImportUsers or PlanUsers.
 type ImportedUsers struct {
@@ -132,12 +88,8 @@ func (i *Importer) syncMinIOUsers(ctx context.Context, from *remote, export *min
 	}
 	u.ledger.dryRun = dryRun
 	if u.switched {
-		preview, err := i.newUserImport(ctx, from, export, root)
+		preview, err := i.previewUserImport(ctx, from, export, root)
 		if err != nil {
-			return nil, err
-		}
-		preview.ledger.dryRun = true
-		if err := preview.run(ctx); err != nil {
 			return nil, err
 		}
 		if u.outdated = preview.outdated; u.outdated && preview.firstChange != "" {
@@ -145,6 +97,16 @@ func (i *Importer) syncMinIOUsers(ctx context.Context, from *remote, export *min
 		}
 	}
 	return u.out, u.run(ctx)
+}
+
+// previewUserImport runs an import of users without changing anything.
+func (i *Importer) previewUserImport(ctx context.Context, from *remote, export *minioExport, root string) (*userImport, error) {
+	u, err := i.newUserImport(ctx, from, export, root)
+	if err != nil {
+		return nil, err
+	}
+	u.ledger.dryRun = true
+	return u, u.run(ctx)
 }
 
 // checkUsersUpToDate returns an error if users were imported from MinIO and now differ from the
@@ -159,12 +121,7 @@ func (i *Importer) checkUsersUpToDate(ctx context.Context, from *remote) error {
 	} else if err != nil {
 		return invalidArgument("Cannot compare the users with the source: %v. Pass --force to switch without this check.", err)
 	}
-	u, err := i.newUserImport(ctx, from, export, "")
-	if err != nil {
-		return err
-	}
-	u.ledger.dryRun = true
-	switch err := u.run(ctx); {
+	switch u, err := i.previewUserImport(ctx, from, export, ""); {
 	case err != nil:
 		return err
 	case u.firstChange != "":
@@ -199,7 +156,7 @@ func (e *minioExport) validateRootName(name string) error {
 // the export, and marks the corresponding ledger entries as wanted. It then removes the items of
 // all other entries.
 type userImport struct {
-	to       Users
+	to       *access.Store
 	account  string
 	root     string // name of the source's root user; empty if not specified
 	from     *minioExport
@@ -306,7 +263,7 @@ func (u *userImport) create(ctx context.Context, entry *ledgerEntry, description
 // ignoreNotFound returns nil, nil if err indicates a missing IAM record. Otherwise it returns its
 // arguments unchanged.
 func ignoreNotFound[T any](record *T, err error) (*T, error) {
-	if e, ok := access.AsError(err); ok && e.Code == access.CodeNoSuchEntity {
+	if access.IsNotFound(err) {
 		return nil, nil //nolint:nilnil // a missing record is not an error
 	}
 	return record, err

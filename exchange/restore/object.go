@@ -193,11 +193,10 @@ var uncopiedHeaders = []string{"X-Amz-Storage-Class", headerSSE, headerSSE + "-A
 // without an SSE-C key first and then with each configured key.
 func (r *restorer) describeVersion(ctx context.Context, key, version string, withTags bool) (*versionInfo, error) {
 	d, err := r.headVersion(ctx, key, version, nil)
-	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status == http.StatusBadRequest {
+	if client.IsStatus(err, http.StatusBadRequest) {
 		err = errCustomerKeyRequired
 		for _, k := range r.cfg.CustomerKeys {
-			if d, err = r.headVersion(ctx, key, version, k); !errors.As(err, &refused) || refused.Status != http.StatusForbidden {
+			if d, err = r.headVersion(ctx, key, version, k); !client.IsStatus(err, http.StatusForbidden) {
 				break
 			}
 			err = errCustomerKeyRequired
@@ -206,11 +205,9 @@ func (r *restorer) describeVersion(ctx context.Context, key, version string, wit
 	if err != nil || !withTags {
 		return d, err
 	}
-	return d, r.withFailover(ctx, func(c *client.Client) error {
-		text, err := c.DoDocument(ctx, http.MethodGet, r.cfg.Bucket, key, url.Values{"tagging": {""}, "versionId": {version}}, nil)
-		d.header["Tags"] = []string{string(text)}
-		return err
-	})
+	text, err := r.getDocument(ctx, r.cfg.Bucket, key, url.Values{"tagging": {""}, "versionId": {version}})
+	d.header["Tags"] = []string{string(text)}
+	return d, err
 }
 
 func (r *restorer) headVersion(ctx context.Context, key, version string, customerKey *seal.CustomerKey) (*versionInfo, error) {
@@ -308,8 +305,7 @@ func (r *restorer) addDeleteMarker(ctx context.Context, latest *client.Version) 
 	if !isPreconditionFailure(err) {
 		return r.checkNewVersion(marker, err)
 	}
-	var refused *client.Error
-	if _, err = r.headVersion(ctx, latest.Key, "", nil); !errors.As(err, &refused) || refused.Status != http.StatusNotFound {
+	if _, err = r.headVersion(ctx, latest.Key, "", nil); !client.IsStatus(err, http.StatusNotFound) {
 		return errConcurrentChange
 	}
 	return nil
@@ -329,17 +325,13 @@ func (r *restorer) removeDeleteMarkers(ctx context.Context, markers []client.Ver
 
 func (r *restorer) deleteObject(ctx context.Context, key string, query url.Values, h http.Header) (version string, err error) {
 	return version, r.withFailover(ctx, func(c *client.Client) error {
-		res, err := c.Do(ctx, http.MethodDelete, r.cfg.Bucket, key, query, h, nil)
-		if err != nil {
-			return err
-		}
-		version = res.Header.Get("X-Amz-Version-Id")
-		return res.Body.Close()
+		response, err := c.DoHeader(ctx, http.MethodDelete, r.cfg.Bucket, key, query, h, nil)
+		version = response.Get("X-Amz-Version-Id")
+		return err
 	})
 }
 
 // isPreconditionFailure reports whether a conditional request failed because the object changed.
 func isPreconditionFailure(err error) bool {
-	var refused *client.Error
-	return errors.As(err, &refused) && (refused.Status == http.StatusPreconditionFailed || refused.Status == http.StatusNotFound || refused.Status == http.StatusConflict)
+	return client.IsStatus(err, http.StatusPreconditionFailed, http.StatusNotFound, http.StatusConflict)
 }

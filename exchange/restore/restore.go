@@ -18,7 +18,6 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"holdfast/bucket/filter"
 	"holdfast/bucket/lifecycle"
 	"holdfast/exchange/client"
 	"holdfast/internal/wait"
@@ -161,14 +160,11 @@ func BucketCreationTime(ctx context.Context, cfg Config) (time.Time, error) {
 			CreationDate time.Time
 		} `xml:"Buckets>Bucket"`
 	}
-	err := (&restorer{cfg: cfg}).withFailover(ctx, func(c *client.Client) error {
-		// An exact match sorts first.
-		text, err := c.DoDocument(ctx, http.MethodGet, "", "", url.Values{"prefix": {cfg.Bucket}, "max-buckets": {"1"}}, nil)
-		if err == nil {
-			err = xml.Unmarshal(text, &list)
-		}
-		return err
-	})
+	// An exact match sorts first.
+	text, err := (&restorer{cfg: cfg}).getDocument(ctx, "", "", url.Values{"prefix": {cfg.Bucket}, "max-buckets": {"1"}})
+	if err == nil {
+		err = xml.Unmarshal(text, &list)
+	}
 	switch {
 	case err != nil && !client.IsCode(err, "AccessDenied"):
 		return time.Time{}, fmt.Errorf("listing buckets: %w", err)
@@ -210,13 +206,10 @@ func (r *restorer) walkObjects(ctx context.Context, fn func([]client.Version) er
 // current versions. It then loads the lifecycle rules.
 func (r *restorer) checkBucket(ctx context.Context) error {
 	var v struct{ Status string }
-	err := r.withFailover(ctx, func(c *client.Client) error {
-		text, err := c.DoDocument(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"versioning": {""}}, nil)
-		if err == nil {
-			err = xml.Unmarshal(text, &v)
-		}
-		return err
-	})
+	text, err := r.getDocument(ctx, r.cfg.Bucket, "", url.Values{"versioning": {""}})
+	if err == nil {
+		err = xml.Unmarshal(text, &v)
+	}
 	switch {
 	case err != nil:
 		return fmt.Errorf("reading the versioning status of bucket %s: %w", r.cfg.Bucket, err)
@@ -233,16 +226,13 @@ var errSuspended = errors.New("cannot restore while bucket versioning is suspend
 // loadLifecycleRules reads the bucket's lifecycle rules to determine how soon they can delete a
 // noncurrent version.
 func (r *restorer) loadLifecycleRules(ctx context.Context) error {
-	err := r.withFailover(ctx, func(c *client.Client) error {
-		text, err := c.DoDocument(ctx, http.MethodGet, r.cfg.Bucket, "", url.Values{"lifecycle": {""}}, nil)
-		if client.IsCode(err, "NoSuchLifecycleConfiguration") {
-			return nil
-		}
-		if err == nil {
-			err = r.parseLifecycleRules(text)
-		}
-		return err
-	})
+	text, err := r.getDocument(ctx, r.cfg.Bucket, "", url.Values{"lifecycle": {""}})
+	if client.IsCode(err, "NoSuchLifecycleConfiguration") {
+		return nil
+	}
+	if err == nil {
+		err = r.parseLifecycleRules(text)
+	}
 	if err != nil {
 		return fmt.Errorf("reading the lifecycle rules of bucket %s: %w", r.cfg.Bucket, err)
 	}
@@ -258,12 +248,21 @@ func (r *restorer) parseLifecycleRules(text []byte) error {
 	return nil
 }
 
+// getDocument sends a GET request with failover, and returns the response body.
+func (r *restorer) getDocument(ctx context.Context, bucket, key string, query url.Values) (text []byte, err error) {
+	err = r.withFailover(ctx, func(c *client.Client) (err error) {
+		text, err = c.DoDocument(ctx, http.MethodGet, bucket, key, query, nil)
+		return err
+	})
+	return text, err
+}
+
 // mayHaveExpired reports whether a lifecycle rule may have deleted the version that was replaced by
 // successor. If onlyFiltered is set, it considers only rules with a tag or size filter.
 func (r *restorer) mayHaveExpired(successor *client.Version, onlyFiltered bool) bool {
 	return slices.ContainsFunc(r.expiryRules, func(rule lifecycle.Rule) bool {
 		f := &rule.Filter
-		filtered := len(f.Tags) > 0 || f.Greater != filter.NoSize || f.Less != filter.NoSize
+		filtered := len(f.Tags) > 0 || f.HasSizeLimit()
 		days := r.cfg.Now().Sub(successor.Modified).Hours() / 24
 		return f.MatchesKey(successor.Key) && (filtered || !onlyFiltered) && days > float64(rule.NoncurrentDays)
 	})

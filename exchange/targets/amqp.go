@@ -31,11 +31,7 @@ type amqpSender struct {
 	blocked     chan error       // receives the reason when the broker blocks publishers
 }
 
-func newAMQPSender(target *Target, creds *Credentials) (sender, error) {
-	config, err := target.tlsConfig(creds)
-	if err != nil {
-		return nil, err
-	}
+func newAMQPSender(target *Target, creds *Credentials, config *tls.Config) sender {
 	a := &amqpSender{url: target.addr.url.String(), exchange: target.Exchange, key: target.Topic, config: amqp.Config{TLSClientConfig: config, Heartbeat: sendTimeout}}
 	a.config.Dial = func(network, address string) (net.Conn, error) {
 		conn, err := amqp.DefaultDial(dialTimeout)(network, address)
@@ -55,7 +51,7 @@ func newAMQPSender(target *Target, creds *Credentials) (sender, error) {
 	if u := target.addr.url; strings.Trim(u.Path, "/") != "" {
 		a.config.Vhost = strings.TrimPrefix(u.Path, "/")
 	}
-	return a, nil
+	return a
 }
 
 // startWatchdog starts a timer that closes the socket after sendTimeout. The returned function

@@ -197,7 +197,7 @@ func TestLegacyTargetKeepsExistingAccounts(t *testing.T) {
 	old.Allow = nil
 	value, err := json.Marshal(old)
 	if err == nil {
-		err = s.all.putDocument(t.Context(), "dr", value)
+		err = s.all.changeDocument(t.Context(), &metapb.DocumentChange{Name: "dr", Value: value})
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -2,6 +2,7 @@ package targets
 
 import (
 	"context"
+	"crypto/tls"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,11 +29,7 @@ type kafkaClient struct {
 	users sync.WaitGroup
 }
 
-func newKafkaSender(target *Target, creds *Credentials) (sender, error) {
-	config, err := target.tlsConfig(creds)
-	if err != nil {
-		return nil, err
-	}
+func newKafkaSender(target *Target, creds *Credentials, config *tls.Config) (sender, error) {
 	options := []kgo.Opt{
 		kgo.SeedBrokers(target.addr.brokers...),
 		kgo.ClientID("holdfast"),

@@ -2,6 +2,7 @@ package targets
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"slices"
 	"sync"
@@ -39,11 +40,7 @@ func (c *natsConn) handleAsyncError(_ *nats.Conn, _ *nats.Subscription, err erro
 	}
 }
 
-func newNATSSender(target *Target, creds *Credentials) (sender, error) {
-	config, err := target.tlsConfig(creds)
-	if err != nil {
-		return nil, err
-	}
+func newNATSSender(target *Target, creds *Credentials, config *tls.Config) sender {
 	n := &natsSender{url: target.addr.url.String(), subject: target.Topic, core: target.Core,
 		options: []nats.Option{nats.Name("Holdfast"), nats.Timeout(dialTimeout), nats.NoReconnect(), nats.NoEcho(), nats.FlusherTimeout(sendTimeout),
 			nats.PingInterval(sendTimeout), nats.MaxPingsOutstanding(2)}} // no reconnects, because the outbox retries
@@ -56,7 +53,7 @@ func newNATSSender(target *Target, creds *Credentials) (sender, error) {
 	case creds.Token != "":
 		n.options = append(n.options, nats.Token(creds.Token))
 	}
-	return n, nil
+	return n
 }
 
 // connect returns the current connection. If there is none or it has been lost, connect opens a new

@@ -38,10 +38,6 @@ type Backlog struct {
 	Dropped uint64 `json:"dropped"`
 }
 
-func (t *Targets) putDocument(ctx context.Context, name string, value []byte) error {
-	return t.changeDocument(ctx, &metapb.DocumentChange{Name: name, Value: value})
-}
-
 func (t *Targets) changeDocument(ctx context.Context, change *metapb.DocumentChange) error {
 	change.Collection = collection
 	_, err := documents.ApplyChanges(ctx, t.cfg.Metadata, change)
@@ -100,7 +96,7 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 	if err != nil {
 		return nil, fmt.Errorf("targets: encode target: %w", err)
 	}
-	if err := t.putDocument(ctx, target.Name, value); err != nil {
+	if err := t.changeDocument(ctx, &metapb.DocumentChange{Name: target.Name, Value: value}); err != nil {
 		return nil, err
 	}
 	if target.ReplicateSSEC {
@@ -134,7 +130,7 @@ func (t *Targets) Remove(ctx context.Context, name string, force bool) error {
 	case all[at].Backlog > 0 && !force:
 		return invalidArgument("%d events are queued for the target %q. Wait until they are delivered, or drop them with --force.", all[at].Backlog, name)
 	}
-	if err := t.putDocument(ctx, name, nil); err != nil {
+	if err := t.changeDocument(ctx, &metapb.DocumentChange{Name: name}); err != nil {
 		return err
 	}
 	return t.cfg.Outboxes.DeleteTargetState(ctx, name)

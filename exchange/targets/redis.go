@@ -26,11 +26,7 @@ type redisSender struct {
 	pool           *redis.Pool
 }
 
-func newRedisSender(target *Target, creds *Credentials) (sender, error) {
-	config, err := target.tlsConfig(creds)
-	if err != nil {
-		return nil, err
-	}
+func newRedisSender(target *Target, creds *Credentials, config *tls.Config) (sender, error) {
 	o, err := parseRedisURL(target.addr)
 	if err != nil {
 		return nil, err

@@ -40,25 +40,28 @@ func newMessageSender(target *Target, creds *Credentials) (sender, error) {
 	if target.addr == nil {
 		return nil, errors.New("the address of the target " + target.Name + " is invalid: add the target again")
 	}
+	config, err := target.tlsConfig(creds)
+	if err != nil {
+		return nil, err
+	}
 	switch target.Kind {
 	case Webhook:
-		return newWebhook(target, creds)
+		return newWebhook(target, creds, config), nil
 	case Kafka:
-		return newKafkaSender(target, creds)
+		return newKafkaSender(target, creds, config)
 	case NATS:
-		return newNATSSender(target, creds)
+		return newNATSSender(target, creds, config), nil
 	case AMQP:
-		return newAMQPSender(target, creds)
+		return newAMQPSender(target, creds, config), nil
 	case Redis:
-		return newRedisSender(target, creds)
+		return newRedisSender(target, creds, config)
 	}
 	return nil, errors.New("this Holdfast version does not support target kind " + target.Kind)
 }
 
 // stripURL removes the URL from a net/http error, because the URL may contain a token.
 func stripURL(err error) error {
-	var u *url.Error
-	if errors.As(err, &u) {
+	if u, ok := errors.AsType[*url.Error](err); ok {
 		return u.Err
 	}
 	return err

@@ -3,6 +3,7 @@ package targets
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/base64"
 	"fmt"
 	"io"
@@ -35,11 +36,7 @@ type webhook struct {
 	transport *http.Transport
 }
 
-func newWebhook(target *Target, creds *Credentials) (sender, error) {
-	config, err := target.tlsConfig(creds)
-	if err != nil {
-		return nil, err
-	}
+func newWebhook(target *Target, creds *Credentials, config *tls.Config) sender {
 	w := &webhook{url: target.addr.url, header: http.Header{"Content-Type": {"application/json"}, "User-Agent": {"Holdfast"}}}
 	switch token := strings.TrimSpace(creds.Token); {
 	case strings.Contains(token, " "):
@@ -53,7 +50,7 @@ func newWebhook(target *Target, creds *Credentials) (sender, error) {
 		DialContext: (&net.Dialer{Timeout: dialTimeout}).DialContext, TLSHandshakeTimeout: dialTimeout, TLSClientConfig: config,
 		MaxIdleConnsPerHost: 8 * webhookConnections, IdleConnTimeout: time.Minute, DisableCompression: true,
 	}
-	return w, nil
+	return w
 }
 
 func (w *webhook) send(ctx context.Context, m *message) error {
