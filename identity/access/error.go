@@ -43,8 +43,7 @@ func IsNotFound(err error) bool {
 // AsError returns the Error in err's chain. If the chain contains a *policy.Error or an *oidc.Error
 // instead, AsError converts it to an Error.
 func AsError(err error) (*Error, bool) {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e, true
 	}
 	if t, ok := oidc.AsError(err); ok {

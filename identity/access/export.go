@@ -148,6 +148,11 @@ func (i *Importer) decryptExport(sealed []byte, localAccount *Account) (*Export,
 	if json.Unmarshal([]byte(ReplaceAccount(string(text), from, *localAccount)), &e) != nil {
 		return nil, errors.New("access: the source cluster's export has an unknown format")
 	}
+	for k, entities := range e.Entities {
+		for _, entity := range entities {
+			entity.Kind = Kind(k) // not part of the encoding
+		}
+	}
 	return &e, nil
 }
 

@@ -62,6 +62,14 @@ type importOutcome struct {
 // An importStep imports one record.
 type importStep func(c *changeSet) (importOutcome, error)
 
+// stepsFor returns one step for each record.
+func stepsFor[T any](records []T, importRecord func(*changeSet, T) (importOutcome, error)) (steps []importStep) {
+	for _, r := range records {
+		steps = append(steps, func(c *changeSet) (importOutcome, error) { return importRecord(c, r) })
+	}
+	return steps
+}
+
 // Import imports the IAM data of another cluster. It preserves unique IDs and uses them to
 // recognize records from earlier imports. If an unrelated local record has the same name as an
 // imported record, the local record is left unchanged and receives no access keys from the source.
@@ -77,7 +85,11 @@ func (s *Store) Import(ctx context.Context, importer *Importer, sealed []byte, o
 		return nil, newError(CodeUnmodifiable, "The source cluster cannot read these records: %s. Delete these users, groups, policies or keys at the source, and try again.", strings.Join(from.Unread, ", "))
 	}
 	a := &importJob{ImportOptions: opts, store: s, source: from, ids: map[string]string{}, rejectedAccounts: map[string]bool{}, result: &ImportResult{Notes: []string{}}}
-	for _, steps := range [][]importStep{a.accountSteps(), a.policySteps(), a.entitySteps(Group), a.entitySteps(User), a.entitySteps(Role), a.providerSteps(), a.keySteps()} {
+	for _, steps := range [][]importStep{
+		stepsFor(from.Accounts, a.importAccount), stepsFor(from.Policies, a.importPolicy),
+		stepsFor(from.Entities[Group], a.importEntity), stepsFor(from.Entities[User], a.importEntity), stepsFor(from.Entities[Role], a.importEntity),
+		stepsFor(from.Providers, a.importProvider), stepsFor(from.Keys, a.importKey),
+	} {
 		if err := a.runSteps(ctx, steps); err != nil {
 			return a.result, err
 		}
@@ -158,39 +170,34 @@ func sameRecord(a, b any) bool {
 	return errX == nil && errY == nil && bytes.Equal(x, y)
 }
 
-func (j *importJob) accountSteps() (steps []importStep) {
-	for _, d := range j.source.Accounts {
-		steps = append(steps, func(c *changeSet) (importOutcome, error) {
-			what, at := "account "+d.Name, strings.ToLower(d.Name)
-			if err := validateName("name", d.Name, 64); err != nil {
-				j.rejectedAccounts[d.ID] = true
-				return importOutcome{note: what}, err
-			}
-			old, exists := c.snap.tables[tableAccounts].docs[at]
-			have, _ := old.value.(*accountDoc)
-			if other, taken := c.snap.accounts[d.ID]; exists && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || j.store.isFirstAccount(d.Name) {
-				j.rejectedAccounts[d.ID] = true
-				return importOutcome{note: what + " conflicts with an existing account, so none of its records were imported: rename one of them and try again"}, nil
-			}
-			if have != nil {
-				d := *d
-				// Keep the local email address, because another account may already use the
-				// source's address.
-				d.Email = have.Email
-				return j.putRecord(c, tableAccounts, at, what, have, &d, &j.result.Accounts), nil
-			}
-			if _, taken := c.snap.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
-				without := *d
-				without.Email = ""
-				d = &without
-			}
-			if err := c.reserveEmail(d.Email, d.ID); err != nil {
-				return importOutcome{note: what}, err
-			}
-			return j.putRecord(c, tableAccounts, at, what, nil, d, &j.result.Accounts), nil
-		})
+func (j *importJob) importAccount(c *changeSet, d *accountDoc) (importOutcome, error) {
+	what, at := "account "+d.Name, strings.ToLower(d.Name)
+	if err := validateName("name", d.Name, 64); err != nil {
+		j.rejectedAccounts[d.ID] = true
+		return importOutcome{note: what}, err
 	}
-	return steps
+	old, exists := c.snap.tables[tableAccounts].docs[at]
+	have, _ := old.value.(*accountDoc)
+	if other, taken := c.snap.accounts[d.ID]; exists && (have == nil || have.ID != d.ID || have.Canonical != d.Canonical) || taken && have == nil && other.ID == d.ID || j.store.isFirstAccount(d.Name) {
+		j.rejectedAccounts[d.ID] = true
+		return importOutcome{note: what + " conflicts with an existing account, so none of its records were imported: rename one of them and try again"}, nil
+	}
+	if have != nil {
+		d := *d
+		// Keep the local email address, because another account may already use the
+		// source's address.
+		d.Email = have.Email
+		return j.putRecord(c, tableAccounts, at, what, have, &d, &j.result.Accounts), nil
+	}
+	if _, taken := c.snap.tables[tableEmails].docs[strings.ToLower(d.Email)]; taken {
+		without := *d
+		without.Email = ""
+		d = &without
+	}
+	if err := c.reserveEmail(d.Email, d.ID); err != nil {
+		return importOutcome{note: what}, err
+	}
+	return j.putRecord(c, tableAccounts, at, what, nil, d, &j.result.Accounts), nil
 }
 
 // isAccountMissing reports whether the account could not be imported or does not exist in this
@@ -200,36 +207,31 @@ func (j *importJob) isAccountMissing(c *changeSet, account string) bool {
 	return j.rejectedAccounts[account] || !exists
 }
 
-func (j *importJob) policySteps() (steps []importStep) {
-	for _, m := range j.source.Policies {
-		steps = append(steps, func(c *changeSet) (importOutcome, error) {
-			what, at := "policy "+m.Name, documentName(m.Account, m.Name)
-			if j.isAccountMissing(c, m.Account) {
-				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
-			}
-			v, _ := m.Version(m.Default)
-			if err := errors.Join(validatePolicyName(m.Name), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
-				j.ids[m.ID] = ""
-				return importOutcome{note: what}, err
-			}
-			old, exists := c.snap.tables[tablePolicies].docs[at]
-			have, _ := old.value.(*ManagedPolicy)
-			switch {
-			case !exists:
-				return j.putRecord(c, tablePolicies, at, what, nil, m, &j.result.Policies), nil
-			case have != nil && have.ID == m.ID:
-				return j.putRecord(c, tablePolicies, at, what, have, m, &j.result.Policies), nil
-			case have != nil && have.ARN() == m.ARN():
-				if h, ok := have.Version(have.Default); ok && bytes.Equal(policy.Compact([]byte(h.Document)), policy.Compact([]byte(v.Document))) {
-					j.ids[m.ID] = have.ID
-					return importOutcome{count: &j.result.Same}, nil
-				}
-			}
-			j.ids[m.ID] = ""
-			return nameConflictOutcome(what), nil
-		})
+func (j *importJob) importPolicy(c *changeSet, m *ManagedPolicy) (importOutcome, error) {
+	what, at := "policy "+m.Name, documentName(m.Account, m.Name)
+	if j.isAccountMissing(c, m.Account) {
+		return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 	}
-	return steps
+	v, _ := m.Version(m.Default)
+	if err := errors.Join(validatePolicyName(m.Name), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
+		j.ids[m.ID] = ""
+		return importOutcome{note: what}, err
+	}
+	old, exists := c.snap.tables[tablePolicies].docs[at]
+	have, _ := old.value.(*ManagedPolicy)
+	switch {
+	case !exists:
+		return j.putRecord(c, tablePolicies, at, what, nil, m, &j.result.Policies), nil
+	case have != nil && have.ID == m.ID:
+		return j.putRecord(c, tablePolicies, at, what, have, m, &j.result.Policies), nil
+	case have != nil && have.ARN() == m.ARN():
+		if h, ok := have.Version(have.Default); ok && bytes.Equal(policy.Compact([]byte(h.Document)), policy.Compact([]byte(v.Document))) {
+			j.ids[m.ID] = have.ID
+			return importOutcome{count: &j.result.Same}, nil
+		}
+	}
+	j.ids[m.ID] = ""
+	return nameConflictOutcome(what), nil
 }
 
 // nameConflictOutcome returns the outcome for a record that cannot be imported because an unrelated
@@ -245,46 +247,41 @@ func validateStoredPolicy(doc string, rules policy.Rules) error {
 	return err
 }
 
-func (j *importJob) entitySteps(k Kind) (steps []importStep) {
+func (j *importJob) importEntity(c *changeSet, e *Entity) (importOutcome, error) {
+	k := e.Kind
 	t, count := traits[k], [...]*int{User: &j.result.Users, Group: &j.result.Groups, Role: &j.result.Roles}[k]
-	for _, e := range j.source.Entities[k] {
-		e.Kind = k
-		steps = append(steps, func(c *changeSet) (importOutcome, error) {
-			what, at := t.name+" "+e.Name, documentName(e.Account, e.Name)
-			if j.isAccountMissing(c, e.Account) {
-				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
-			}
-			if err := errors.Join(validateName(t.field, e.Name, t.maxNameLen), validatePath(&e.Path), e.validateAttributes(), e.validatePolicies()); err != nil {
-				j.ids[e.ID] = ""
-				return importOutcome{note: what}, err
-			}
-			e, complete := j.withLocalIDs(e)
-			if !complete {
-				j.ids[e.ID] = ""
-				return importOutcome{note: what + " was not imported because one of its policies or groups was not imported"}, nil
-			}
-			old, exists := c.snap.tables[t.table].docs[at]
-			have, _ := old.value.(*Entity)
-			switch {
-			case have != nil && have.ID == e.ID:
-				return j.putRecord(c, t.table, at, what, have, e, count), nil
-			case have != nil && have.isEquivalent(e) && (k != User || j.source.sharesKey(c.snap, have.ID, e.ID)):
-				j.ids[e.ID] = have.ID
-				return importOutcome{count: &j.result.Same}, nil
-			case exists:
-				j.ids[e.ID] = ""
-				return nameConflictOutcome(what), nil
-			}
-			if existing := c.snap.byID[e.ID]; existing != nil { // the entity was renamed at the source
-				if !j.Update || existing.Kind != k {
-					return importOutcome{note: what + " is named " + existing.Name + " in this cluster and was not renamed"}, nil
-				}
-				c.delete(t.table, documentName(existing.Account, existing.Name))
-			}
-			return j.putRecord(c, t.table, at, what, nil, e, count), nil
-		})
+	what, at := t.name+" "+e.Name, documentName(e.Account, e.Name)
+	if j.isAccountMissing(c, e.Account) {
+		return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 	}
-	return steps
+	if err := errors.Join(validateName(t.field, e.Name, t.maxNameLen), validatePath(&e.Path), e.validateAttributes(), e.validatePolicies()); err != nil {
+		j.ids[e.ID] = ""
+		return importOutcome{note: what}, err
+	}
+	e, complete := j.withLocalIDs(e)
+	if !complete {
+		j.ids[e.ID] = ""
+		return importOutcome{note: what + " was not imported because one of its policies or groups was not imported"}, nil
+	}
+	old, exists := c.snap.tables[t.table].docs[at]
+	have, _ := old.value.(*Entity)
+	switch {
+	case have != nil && have.ID == e.ID:
+		return j.putRecord(c, t.table, at, what, have, e, count), nil
+	case have != nil && have.isEquivalent(e) && (k != User || j.source.sharesKey(c.snap, have.ID, e.ID)):
+		j.ids[e.ID] = have.ID
+		return importOutcome{count: &j.result.Same}, nil
+	case exists:
+		j.ids[e.ID] = ""
+		return nameConflictOutcome(what), nil
+	}
+	if existing := c.snap.byID[e.ID]; existing != nil { // the entity was renamed at the source
+		if !j.Update || existing.Kind != k {
+			return importOutcome{note: what + " is named " + existing.Name + " in this cluster and was not renamed"}, nil
+		}
+		c.delete(t.table, documentName(existing.Account, existing.Name))
+	}
+	return j.putRecord(c, t.table, at, what, nil, e, count), nil
 }
 
 // validatePolicies validates the entity's inline policies and, for a role, its trust policy.
@@ -350,63 +347,53 @@ func (j *importJob) localID(sourceID string) string {
 	return sourceID
 }
 
-func (j *importJob) providerSteps() (steps []importStep) {
-	for _, p := range j.source.Providers {
-		steps = append(steps, func(c *changeSet) (importOutcome, error) {
-			what, at := "identity provider "+p.Name(), documentName(p.Account, p.Name())
-			if j.isAccountMissing(c, p.Account) {
-				return importOutcome{note: what + " was not imported because its account was not imported"}, nil
-			}
-			if err := p.validate(); err != nil {
-				return importOutcome{note: what}, err
-			}
-			old, exists := c.snap.tables[tableProviders].docs[at]
-			have, _ := old.value.(*Provider)
-			if exists && (have == nil || !have.Created.Equal(p.Created)) {
-				return nameConflictOutcome(what), nil
-			}
-			if have == nil {
-				return j.putRecord(c, tableProviders, at, what, nil, p, &j.result.Providers), nil
-			}
-			return j.putRecord(c, tableProviders, at, what, have, p, &j.result.Providers), nil
-		})
+func (j *importJob) importProvider(c *changeSet, p *Provider) (importOutcome, error) {
+	what, at := "identity provider "+p.Name(), documentName(p.Account, p.Name())
+	if j.isAccountMissing(c, p.Account) {
+		return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 	}
-	return steps
+	if err := p.validate(); err != nil {
+		return importOutcome{note: what}, err
+	}
+	old, exists := c.snap.tables[tableProviders].docs[at]
+	have, _ := old.value.(*Provider)
+	if exists && (have == nil || !have.Created.Equal(p.Created)) {
+		return nameConflictOutcome(what), nil
+	}
+	if have == nil {
+		return j.putRecord(c, tableProviders, at, what, nil, p, &j.result.Providers), nil
+	}
+	return j.putRecord(c, tableProviders, at, what, have, p, &j.result.Providers), nil
 }
 
-func (j *importJob) keySteps() (steps []importStep) {
-	for _, x := range j.source.Keys {
-		steps = append(steps, func(c *changeSet) (importOutcome, error) {
-			what, user := "access key "+x.AccessKey, j.localID(x.User)
-			if x.User == "" && x.Account == j.store.root.Account.ID {
-				if user = j.RootUser; user == "" {
-					return importOutcome{note: what + " belongs to the root user of the source cluster; to import it, specify a user to own it"}, nil
-				}
-			} else if x.User != "" && c.snap.byID[user] == nil || j.isAccountMissing(c, x.Account) {
-				return importOutcome{note: what + " was not imported because its owner was not imported"}, nil
-			}
-			d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy, KeyLabels: x.KeyLabels}
-			old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
-			have, _ := old.value.(*Key)
-			if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {
-				return nameConflictOutcome(what), nil
-			}
-			if err := errors.Join(j.store.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), j.store.validateKeyRestrictions(&d, false)); err != nil {
-				return importOutcome{note: what}, err
-			}
-			if have != nil && have.HasSecret(x.SecretKey) && have.Active != x.Off && have.Expires.Equal(x.Expires) && have.Policy == x.Policy {
-				return importOutcome{count: &j.result.Same}, nil
-			}
-			if have != nil && !j.Update {
-				return importOutcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
-			}
-			var err error
-			if d.Secret, err = j.store.secrets.Seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
-				return importOutcome{}, err
-			}
-			c.put(tableKeys, x.AccessKey, &d)
-			return importOutcome{count: &j.result.Keys, label: what}, nil
-		})
+func (j *importJob) importKey(c *changeSet, x *exportedKey) (importOutcome, error) {
+	what, user := "access key "+x.AccessKey, j.localID(x.User)
+	if x.User == "" && x.Account == j.store.root.Account.ID {
+		if user = j.RootUser; user == "" {
+			return importOutcome{note: what + " belongs to the root user of the source cluster; to import it, specify a user to own it"}, nil
+		}
+	} else if x.User != "" && c.snap.byID[user] == nil || j.isAccountMissing(c, x.Account) {
+		return importOutcome{note: what + " was not imported because its owner was not imported"}, nil
 	}
-	return steps
+	d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy, KeyLabels: x.KeyLabels}
+	old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
+	have, _ := old.value.(*Key)
+	if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {
+		return nameConflictOutcome(what), nil
+	}
+	if err := errors.Join(j.store.validateKeySpec(KeySpec{AccessKey: x.AccessKey, SecretKey: x.SecretKey}), j.store.validateKeyRestrictions(&d, false)); err != nil {
+		return importOutcome{note: what}, err
+	}
+	if have != nil && have.HasSecret(x.SecretKey) && have.Active != x.Off && have.Expires.Equal(x.Expires) && have.Policy == x.Policy {
+		return importOutcome{count: &j.result.Same}, nil
+	}
+	if have != nil && !j.Update {
+		return importOutcome{note: what + " has changed here or at the source since it was imported, and was left unchanged"}, nil
+	}
+	var err error
+	if d.Secret, err = j.store.secrets.Seal([]byte(x.SecretKey), d.additionalData(x.AccessKey)); err != nil {
+		return importOutcome{}, err
+	}
+	c.put(tableKeys, x.AccessKey, &d)
+	return importOutcome{count: &j.result.Keys, label: what}, nil
 }

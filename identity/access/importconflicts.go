@@ -31,11 +31,8 @@ func (s *Store) ConflictingPrincipals(ctx context.Context, importer *Importer, s
 		return nil, err
 	}
 	sourceIDs := map[string]string{} // unique IDs by ARN
-	for _, k := range []Kind{User, Role} {
-		for _, e := range from.Entities[k] {
-			e.Kind = k
-			sourceIDs[e.ARN()] = e.ID
-		}
+	for _, e := range slices.Concat(from.Entities[User], from.Entities[Role]) {
+		sourceIDs[e.ARN()] = e.ID
 	}
 	var conflicts []string
 	for _, principal := range principals {

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 )
@@ -41,12 +42,9 @@ func isValidName(s, punctuation string, maxLen int) bool {
 	if s == "" || len(s) > maxLen {
 		return false
 	}
-	for _, c := range []byte(s) {
-		if (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && strings.IndexByte(punctuation, c) < 0 {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(c rune) bool {
+		return (c < 'a' || c > 'z') && (c < 'A' || c > 'Z') && (c < '0' || c > '9') && !strings.ContainsRune(punctuation, c)
+	})
 }
 
 // validateName returns an error unless name is a valid IAM name of at most maxLen characters. The
@@ -63,9 +61,7 @@ func validateName(field, name string, maxLen int) error {
 
 // validatePath validates an IAM path. It replaces an empty path with "/".
 func validatePath(path *string) error {
-	if *path == "" {
-		*path = "/"
-	}
+	*path = cmp.Or(*path, "/")
 	p := *path
 	if len(p) > maxPath || p[0] != '/' || p[len(p)-1] != '/' || strings.ContainsFunc(p, func(r rune) bool { return r < '!' || r > '~' }) {
 		return newError(CodeValidation, "The specified value for path is invalid. It must begin and end with / and contain only alphanumeric characters and/or / characters.")

@@ -253,7 +253,7 @@ func (s *snapshot) modifiablePolicy(account, arn string) (*ManagedPolicy, error)
 func (s *Store) DeletePolicy(ctx context.Context, account, arn string, force bool) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		m, err := c.snap.modifiablePolicy(account, arn)
-		if e, refused := AsError(err); refused && e.Code == CodeNoSuchEntity {
+		if IsNotFound(err) {
 			return newError(CodeNoSuchEntity, "Policy %s was not found.", arn)
 		}
 		switch {

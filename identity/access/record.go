@@ -24,7 +24,7 @@ import (
 //	access-keys          access key                       keyDoc, with the sealed secret
 //	oidc-providers       ACCOUNT/host/path in lower case  Provider
 //	replication-sources  name in lower case               sourceDoc
-//	key-usage            access key                       usageDoc, the approximate last use
+//	key-usage            access key                       LastUse, the approximate last use
 //	access               "changed"                        marker, see below
 //
 // The marker is rewritten with every change to any of these collections except key-usage.
@@ -80,11 +80,6 @@ func (d *keyDoc) additionalData(accessKey string) string {
 		return accessKey
 	}
 	return accessKey + "\n" + d.Policy
-}
-
-type usageDoc struct {
-	At   time.Time `json:"at"`
-	What string    `json:"what"` // service/region
 }
 
 // Kind is the type of an Entity: user, group or role.

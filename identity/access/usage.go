@@ -22,8 +22,8 @@ const (
 
 // LastUse describes the last use of an access key, accurate to 15 minutes.
 type LastUse struct {
-	At   time.Time // zero if never used
-	What string    // service/region
+	At   time.Time `json:"at"`   // zero if never used
+	What string    `json:"what"` // service/region
 }
 
 // usageForKey returns the usage record of an access key. The record is shared by all snapshots.
@@ -65,7 +65,7 @@ func (s *Store) saveUsage(ctx context.Context) {
 		if !ok || l.At.Unix()-s.savedUsage[name] < int64(usageGranularity/time.Second) || len(changes) == maxUsageBatch {
 			continue
 		}
-		if b, err := json.Marshal(usageDoc(l)); err == nil {
+		if b, err := json.Marshal(l); err == nil {
 			changes = append(changes, &metapb.DocumentChange{Collection: usageCollection, Name: name, Value: b})
 			s.savedUsage[name] = l.At.Unix()
 		}
@@ -97,9 +97,9 @@ func (s *Store) LastUsed(ctx context.Context, accessKey string) (LastUse, error)
 	}
 	for _, d := range a.Documents {
 		if d.Name == accessKey {
-			var u usageDoc
+			var u LastUse
 			if json.Unmarshal(d.Value, &u) == nil {
-				found = LastUse(u)
+				found = u
 			}
 		}
 	}

@@ -32,9 +32,7 @@ func (e *Error) Unwrap() error { return e.Cause }
 
 // AsError returns the Error in err's chain.
 func AsError(err error) (*Error, bool) {
-	var e *Error
-	ok := errors.As(err, &e)
-	return e, ok
+	return errors.AsType[*Error](err)
 }
 
 func newError(code, format string, args ...any) error {

@@ -37,9 +37,7 @@ const (
 
 // AsError returns the Error in err's chain.
 func AsError(err error) (*Error, bool) {
-	var e *Error
-	ok := errors.As(err, &e)
-	return e, ok
+	return errors.AsType[*Error](err)
 }
 
 // fault classifies a problem in a document. S3 and IAM use different messages for the same fault.

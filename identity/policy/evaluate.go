@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Policies holds all policies that apply to a request. If a policy cannot be read, the caller must
 // substitute DenyAll instead of omitting it.
@@ -35,13 +38,7 @@ const (
 )
 
 func (e Effect) String() string {
-	switch e {
-	case ExplicitDeny:
-		return "explicit deny"
-	case Allow:
-		return "allow"
-	}
-	return "implicit deny"
+	return [...]string{ImplicitDeny: "implicit deny", ExplicitDeny: "explicit deny", Allow: "allow"}[e]
 }
 
 // Decision is the result of an evaluation. It identifies the deciding statement for the audit log.
@@ -188,12 +185,8 @@ func isOwnerManagingPolicy(e *env, p *Policies) bool {
 	if e.Principal.Type != Root || e.Principal.Account == "" || e.Principal.Account != e.Resource.BucketOwner || p.RootAccessRemoved {
 		return false
 	}
-	for _, a := range [...]string{GetBucketPolicy, PutBucketPolicy, DeleteBucketPolicy} {
-		if strings.EqualFold(a, e.action) {
-			return true
-		}
-	}
-	return false
+	actions := []string{GetBucketPolicy, PutBucketPolicy, DeleteBucketPolicy}
+	return slices.ContainsFunc(actions, func(a string) bool { return strings.EqualFold(a, e.action) })
 }
 
 // canBucketPolicyAllow reports whether the bucket policy's Allow statements apply to the request.

@@ -122,31 +122,19 @@ func (r Rules) parseElements(n node) (e elements, err error) {
 	if n.typ != jsonObject {
 		return e, r.newError(faultSyntax, "Statement", "a statement must be an object")
 	}
+	fields := map[string]**node{
+		"Sid": &e.sid, "Effect": &e.effect, "Condition": &e.condition,
+		"Principal": &e.principal, "NotPrincipal": &e.notPrincipal,
+		"Action": &e.action, "NotAction": &e.notAction,
+		"Resource": &e.resource, "NotResource": &e.notResource,
+	}
 	for i := range n.members {
-		v := &n.members[i].value
-		switch n.members[i].name {
-		case "Sid":
-			e.sid = v
-		case "Effect":
-			e.effect = v
-		case "Principal":
-			e.principal = v
-		case "NotPrincipal":
-			e.notPrincipal = v
-		case "Action":
-			e.action = v
-		case "NotAction":
-			e.notAction = v
-		case "Resource":
-			e.resource = v
-		case "NotResource":
-			e.notResource = v
-		case "Condition":
-			e.condition = v
-		default:
-			return e, r.newError(faultUnknown, n.members[i].name, "unknown element "+quoted(n.members[i].name)+"; the allowed elements (case-sensitive) are Sid, Effect, "+
+		m := &n.members[i]
+		if fields[m.name] == nil {
+			return e, r.newError(faultUnknown, m.name, "unknown element "+quoted(m.name)+"; the allowed elements (case-sensitive) are Sid, Effect, "+
 				"Principal, NotPrincipal, Action, NotAction, Resource, NotResource and Condition")
 		}
+		*fields[m.name] = &m.value
 	}
 	for name, both := range map[string]bool{"Principal": e.principal != nil && e.notPrincipal != nil, "Action": e.action != nil && e.notAction != nil,
 		"Resource": e.resource != nil && e.notResource != nil} {

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -122,12 +123,7 @@ func variableKeys(patterns ...pattern) (keys []string) {
 
 // isLiteral reports whether the pattern has no wildcards or variables.
 func (p pattern) isLiteral() bool {
-	for _, t := range p.tokens {
-		if t.kind != literal {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(p.tokens, func(t token) bool { return t.kind != literal })
 }
 
 // matches reports whether the pattern matches the entire text, using the variable values in e. If a

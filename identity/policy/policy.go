@@ -18,15 +18,7 @@ const (
 
 // String returns the name of k as it appears in decisions and logs.
 func (k Kind) String() string {
-	switch k {
-	case Bucket:
-		return "bucket policy"
-	case Session:
-		return "session policy"
-	case Trust:
-		return "trust policy"
-	}
-	return "identity policy"
+	return [...]string{Identity: "identity policy", Bucket: "bucket policy", Session: "session policy", Trust: "trust policy"}[k]
 }
 
 // Size limits for documents, in bytes, excluding white space between elements.

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 )
 
@@ -18,21 +19,13 @@ func (p *Policy) isPublic() bool {
 	if p.kind != Bucket {
 		return false
 	}
-	for i := range p.statements {
-		if s := &p.statements[i]; s.allow && s.principals.everyone && !s.hasRestrictingCondition() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(p.statements, func(s statement) bool {
+		return s.allow && s.principals.everyone && !s.hasRestrictingCondition()
+	})
 }
 
 func (s *statement) hasRestrictingCondition() bool {
-	for i := range s.conditions {
-		if s.conditions[i].restrictsPublicAccess() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s.conditions, func(c condition) bool { return c.restrictsPublicAccess() })
 }
 
 // restrictingKeys lists the condition keys that make a policy non-public if the policy requires

@@ -77,19 +77,10 @@ const (
 
 // String returns the value of aws:PrincipalType.
 func (t PrincipalType) String() string {
-	switch t {
-	case Root:
-		return "Account"
-	case User:
-		return "User"
-	case AssumedRole:
-		return "AssumedRole"
-	case Federated:
-		return "FederatedUser"
-	case Service:
-		return "Service"
-	}
-	return "Anonymous"
+	return [...]string{
+		Anonymous: "Anonymous", Root: "Account", User: "User",
+		AssumedRole: "AssumedRole", Federated: "FederatedUser", Service: "Service",
+	}[t]
 }
 
 // LogDelivery is the name of the service principal that writes access logs.

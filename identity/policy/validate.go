@@ -1,6 +1,9 @@
 package policy
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // validateAction checks the syntax of an action. For bucket and trust policies, it also checks that
 // the action is valid in that kind of policy.
@@ -32,12 +35,7 @@ func matchesS3Action(a action) bool {
 	if a.text != "*" && (!ok || !strings.EqualFold(vendor, "s3")) {
 		return false
 	}
-	for i := range s3Actions {
-		if matchTokens(a.pattern.tokens, s3Actions[i].lowerName) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(s3Actions, func(known s3Action) bool { return matchTokens(a.pattern.tokens, known.lowerName) })
 }
 
 // validateApplicability performs the checks that S3 applies to a new bucket policy. Each action

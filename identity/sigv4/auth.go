@@ -2,6 +2,7 @@ package sigv4
 
 import (
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -130,11 +131,7 @@ func findAuthParams(query []param) (params queryAuthParams, found bool, _ *Error
 }
 
 func isExactAuthParam(name string) bool {
-	switch name {
-	case argAlgorithm, argCredential, argDate, argExpires, argHeaders, argSignature, argToken:
-		return true
-	}
-	return false
+	return slices.Contains([]string{argAlgorithm, argCredential, argDate, argExpires, argHeaders, argSignature, argToken}, name)
 }
 
 // parseHeaderAuth parses "AWS4-HMAC-SHA256 Credential=…, SignedHeaders=…, Signature=…" and the

@@ -2,6 +2,7 @@ package sigv4
 
 import (
 	"bytes"
+	"cmp"
 	"net/http"
 	"net/textproto"
 	"net/url"
@@ -75,24 +76,14 @@ func parseQuery(dst []param, raw string) ([]param, *Error) {
 			return dst, invalidURI()
 		}
 		name, value, _ := strings.Cut(part, "=")
-		name, ok := unescape(name)
-		if !ok {
-			return dst, invalidURI()
-		}
-		if value, ok = unescape(value); !ok {
+		name, nameErr := url.QueryUnescape(name)
+		value, valueErr := url.QueryUnescape(value)
+		if nameErr != nil || valueErr != nil {
 			return dst, invalidURI()
 		}
 		dst = append(dst, param{name, value})
 	}
 	return dst, nil
-}
-
-func unescape(s string) (string, bool) {
-	if strings.IndexByte(s, '%') < 0 && strings.IndexByte(s, '+') < 0 {
-		return s, true
-	}
-	s, err := url.QueryUnescape(s)
-	return s, err == nil
 }
 
 // isUnreserved reports whether c needs no escaping in the canonical encoding (RFC 3986, section
@@ -170,10 +161,7 @@ func appendQuery(b []byte, s *scratch, presigned bool) []byte {
 		s.sorted = append(s.sorted, encodedParam{s.enc[at:mid:mid], s.enc[mid:]})
 	}
 	slices.SortFunc(s.sorted, func(x, y encodedParam) int {
-		if c := bytes.Compare(x.name, y.name); c != 0 {
-			return c
-		}
-		return bytes.Compare(x.value, y.value)
+		return cmp.Or(bytes.Compare(x.name, y.name), bytes.Compare(x.value, y.value))
 	})
 	for i, e := range s.sorted {
 		if i > 0 {

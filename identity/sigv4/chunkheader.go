@@ -24,12 +24,8 @@ func (c *chunkReader) nextChunk() error {
 // "hex-size[;chunk-signature=…]CRLF". It returns the size.
 func (c *chunkReader) readChunkHeader() (int64, error) {
 	if c.started {
-		line, err := c.readLine()
-		if err != nil {
+		if err := c.expectBlankLine(malformedChunk); err != nil {
 			return 0, err
-		}
-		if line != "\r\n" {
-			return 0, malformedChunk()
 		}
 	}
 	c.started = true

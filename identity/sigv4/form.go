@@ -1,6 +1,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"net/http"
@@ -27,10 +28,7 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	case r.URL.Path != "/":
 		return Identity{}, invalidURI()
 	}
-	if err := v.checkScope(&a); err != nil {
-		return Identity{}, err
-	}
-	if err := v.checkTime(&a); err != nil {
+	if err := cmp.Or(v.checkScope(&a), v.checkTime(&a)); err != nil {
 		return Identity{}, err
 	}
 	sum := sha256.Sum256(body)

@@ -122,9 +122,7 @@ func (p *Payload) parseTrailerNames(r *http.Request) *Error {
 		return nil
 	}
 	for _, line := range declared {
-		for more := true; more; {
-			var name string
-			name, line, more = strings.Cut(line, ",")
+		for name := range strings.SplitSeq(line, ",") {
 			name = strings.ToLower(strings.Trim(name, " \t"))
 			if !strings.HasPrefix(name, checksumPrefix) || !isLowerHeaderName(name) ||
 				slices.Contains(p.Trailers, name) || len(p.Trailers) == maxTrailers {

@@ -1,6 +1,7 @@
 package sigv4
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -30,10 +31,7 @@ func (v *Verifier) VerifyPost(ctx context.Context, f Form) (Identity, error) {
 	case len(f.Token) > maxTokenLen:
 		return Identity{}, invalidToken()
 	}
-	if err := v.checkScope(&a); err != nil {
-		return Identity{}, err
-	}
-	if err := v.checkTime(&a); err != nil {
+	if err := cmp.Or(v.checkScope(&a), v.checkTime(&a)); err != nil {
 		return Identity{}, err
 	}
 	return v.verifySignature(ctx, &a, func(c *Chain) {

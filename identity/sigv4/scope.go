@@ -35,9 +35,7 @@ func (a *auth) parseSignedHeaders(s string) bool {
 		return false
 	}
 	a.signedHeaders = make([]string, 0, n)
-	for more := true; more; {
-		var name string
-		name, s, more = strings.Cut(s, ";")
+	for name := range strings.SplitSeq(s, ";") {
 		if !isLowerHeaderName(name) || len(a.signedHeaders) > 0 && a.signedHeaders[len(a.signedHeaders)-1] >= name {
 			return false
 		}
@@ -111,22 +109,12 @@ func (v *Verifier) checkTime(a *auth) *Error {
 }
 
 func isAllDigits(s string) bool {
-	for i := 0; i < len(s); i++ {
-		if s[i] < '0' || s[i] > '9' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r < '0' || r > '9' })
 }
 
 // isGraphicASCII reports whether s consists of printable ASCII characters other than space.
 func isGraphicASCII(s string) bool {
-	for i := 0; i < len(s); i++ {
-		if s[i] <= ' ' || s[i] > '~' {
-			return false
-		}
-	}
-	return true
+	return !strings.ContainsFunc(s, func(r rune) bool { return r <= ' ' || r > '~' })
 }
 
 // isLowerHeaderName reports whether s is a valid header name (RFC 9110, section 5.6.2) in lower

@@ -56,8 +56,7 @@ func Presign(r *http.Request, creds Credentials, region, service string, now tim
 	u.RawQuery = strings.ReplaceAll(q.Encode(), "+", "%20")
 	signed := *r
 	signed.URL = &u
-	hash := r.Header.Get("X-Amz-Content-Sha256")
-	hash = cmp.Or(hash, UnsignedPayload)
+	hash := cmp.Or(r.Header.Get("X-Amz-Content-Sha256"), UnsignedPayload)
 	chain := computeSignature(&signed, &a, creds.SecretKey, hash)
 	u.RawQuery += "&" + argSignature + "=" + string(chain.prev[:])
 	return &u

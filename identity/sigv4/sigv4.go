@@ -104,8 +104,7 @@ func New(cfg Config) *Verifier {
 	cfg.Service = cmp.Or(cfg.Service, "s3")
 	regions := make([]string, len(cfg.Regions))
 	for i, r := range cfg.Regions {
-		r = cmp.Or(r, "us-east-1")
-		regions[i] = r
+		regions[i] = cmp.Or(r, "us-east-1")
 	}
 	cfg.Regions = regions
 	return &Verifier{cfg: cfg}
@@ -152,10 +151,7 @@ func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 		}
 		return Identity{Anonymous: true}, p, nil
 	}
-	if err := v.checkScope(&a); err != nil {
-		return Identity{}, Payload{}, err
-	}
-	if err := v.checkTime(&a); err != nil {
+	if err := cmp.Or(v.checkScope(&a), v.checkTime(&a)); err != nil {
 		return Identity{}, Payload{}, err
 	}
 	if err := dropUnsignedHash(r.Header, &a); err != nil {
