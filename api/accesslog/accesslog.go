@@ -119,7 +119,7 @@ func (l *Log) Add(config *logging.Config, document string, r *logging.Record) {
 		b.due = time.Time{}
 		delete(l.open, at)
 		b = nil
-		l.wakeUp()
+		wait.Signal(l.wake)
 	}
 	if b == nil {
 		now := time.Now()
@@ -127,17 +127,12 @@ func (l *Log) Add(config *logging.Config, document string, r *logging.Record) {
 		l.open[at] = b
 		l.pending = append(l.pending, b)
 		l.size += batchOverhead
-		l.wakeUp()
+		wait.Signal(l.wake)
 	}
 	b.add(line)
 	if l.size += len(line); l.size > maxBufferedBytes {
 		l.evictLines()
 	}
-}
-
-// wakeUp signals Run to check for due batches.
-func (l *Log) wakeUp() {
-	wait.Signal(l.wake)
 }
 
 // evictLines drops the oldest batches of the buckets with the largest backlog. It frees an eighth
@@ -177,19 +172,16 @@ func (l *Log) discardIf(shouldDiscard func(*Batch) bool) {
 }
 
 func (l *Log) removeIf(shouldRemove func(*Batch) bool) {
-	kept := l.pending[:0]
-	for _, b := range l.pending {
+	l.pending = slices.DeleteFunc(l.pending, func(b *Batch) bool {
 		if !shouldRemove(b) {
-			kept = append(kept, b)
-			continue
+			return false
 		}
 		l.size -= b.memorySize()
 		if l.open[b.batchKey] == b {
 			delete(l.open, b.batchKey)
 		}
-	}
-	clear(l.pending[len(kept):])
-	l.pending = kept
+		return true
+	})
 }
 
 // Counts returns the number of lines delivered and the number lost.

@@ -3,6 +3,7 @@ package s3
 import (
 	"cmp"
 	"net/http"
+	"slices"
 
 	"holdfast/api/s3/params"
 	"holdfast/bucket/acl"
@@ -33,12 +34,9 @@ func (c *call) grantsToOthers() bool {
 	if err != nil {
 		return false
 	}
-	for i := range l.Grants {
-		if g := &l.Grants[i]; g.Group != "" || g.User.ID != l.Owner.ID && g.User.ID != b.Owner {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(l.Grants, func(g acl.Grant) bool {
+		return g.Group != "" || g.User.ID != l.Owner.ID && g.User.ID != b.Owner
+	})
 }
 
 // applyObjectACL sets the ACL and the owner in the attributes of a new object. Default values are

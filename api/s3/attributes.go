@@ -45,9 +45,7 @@ func (c *call) getObjectAttributes() error {
 	c.publishAccessEvent(&rd.Info, notification.ObjectAccessedAttributes)
 	h := newHeaders(c.w.Header())
 	h.set("Last-Modified", rd.Modified.UTC().Format(http.TimeFormat))
-	if rd.VersionID != "" {
-		h.set("x-amz-version-id", rd.VersionID)
-	}
+	c.w.setVersionHeader(rd.VersionID)
 	doc := s3xml.ObjectAttributes{Wanted: wanted, Object: &rd.Info, Checksum: rd.Checksum, Parts: rd.PartList, Marker: after, MaxParts: limit}
 	c.sendEncoded(http.StatusOK, doc.Encode())
 	return nil

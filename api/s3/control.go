@@ -136,8 +136,7 @@ func (c *call) listResourceTags() error {
 	if err != nil {
 		return err
 	}
-	doc := s3xml.ResourceTags{Tags: set}
-	c.sendEncoded(http.StatusOK, doc.Encode())
+	c.sendEncoded(http.StatusOK, s3xml.ResourceTags(set))
 	return nil
 }
 

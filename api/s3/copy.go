@@ -35,8 +35,7 @@ func (c *call) copyObject(b *object.BucketInfo) error {
 		setSourceVersionHeader(&h, res.SourceVersionID)
 		c.setExpirationHeader(&h, &res)
 		c.setEncryptionHeaders(&h, c.keys.SSE)
-		doc := s3xml.CopyObject{Modified: res.Modified, ETag: res.ETag, Checksum: res.Checksum}
-		return doc.Encode()
+		return s3xml.CopyObject(res.Modified, res.ETag, res.Checksum)
 	})
 }
 

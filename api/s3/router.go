@@ -1,8 +1,10 @@
 package s3
 
 import (
+	"slices"
 	"strings"
 
+	"holdfast/api/s3/params"
 	"holdfast/api/s3/s3err"
 	"holdfast/internal/kind"
 	"holdfast/object"
@@ -76,12 +78,7 @@ func (rt router) findIn(list []route, c *call) *route {
 
 // hasSubresource reports whether the query contains a sub-resource.
 func (rt router) hasSubresource(c *call) bool {
-	for i := range c.query {
-		if rt.subresources[c.level][c.query[i].Name] {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(c.query, func(p params.Param) bool { return rt.subresources[c.level][p.Name] })
 }
 
 // allowedMethods returns the methods that the request's target supports, for the Allow header of a
@@ -111,12 +108,8 @@ func (r *route) isCopy() bool { return r.op == "CopyObject" || r.op == "UploadPa
 
 // isMutating reports whether the operation modifies state, based on the prefix of its AWS name.
 func (r *route) isMutating() bool {
-	for _, reads := range []string{"Get", "Head", "List", "Select", "Preflight", "Unknown"} {
-		if strings.HasPrefix(r.op, reads) {
-			return false
-		}
-	}
-	return true
+	reads := []string{"Get", "Head", "List", "Select", "Preflight", "Unknown"}
+	return !slices.ContainsFunc(reads, func(verb string) bool { return strings.HasPrefix(r.op, verb) })
 }
 
 // creationConditionKey returns the value of s3:ObjectCreationOperation. Policies that require

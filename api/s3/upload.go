@@ -101,8 +101,7 @@ func (c *call) uploadPartCopy(b *object.BucketInfo) error {
 		h := newHeaders(c.w.Header())
 		setSourceVersionHeader(&h, res.SourceVersionID)
 		c.setEncryptionHeaders(&h, res.SSE)
-		doc := s3xml.CopyPart{Modified: res.Modified, ETag: res.ETag, Checksum: res.Checksum}
-		return doc.Encode()
+		return s3xml.CopyPart(res.Modified, res.ETag, res.Checksum)
 	})
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/rand"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -62,18 +63,17 @@ func (n *Node) testNetwork(ctx context.Context, nodes []member, o Options, repor
 	rounds := min(len(nodes)-1, maxRounds)
 	duration := max(o.Duration/time.Duration(rounds), minRoundTime)
 	for round := range rounds {
-		var senders errgroup.Group
+		var senders sync.WaitGroup
 		for from := range nodes {
 			to := (from + round + 1) % len(nodes)
 			if link := &links[from][to]; link.Error == "" {
-				senders.Go(func() error {
+				senders.Go(func() {
 					rate, err := sendMethod().call(ctx, n, nodes[from], duration+roundGracePeriod, sendRequest{ids[to], duration})
 					link.Rate, link.Error = rate, describeFailure(err)
-					return nil
 				})
 			}
 		}
-		_ = senders.Wait()
+		senders.Wait()
 	}
 	for from, row := range links {
 		report.Links = append(report.Links, slices.Delete(row, from, from+1)...)

@@ -168,10 +168,9 @@ func (n *Nanoseconds) UnmarshalText(b []byte) error {
 // SetRootCaller records that the caller of an admin API is the cluster's root user.
 func (e *Entry) SetRootCaller(accessKey string) { e.AccessKey, e.User = accessKey, "root" }
 
-// encode appends the entry as a single newline-terminated line, without the sequence number and
-// chain hash.
-func (e *Entry) encode(buf *bytes.Buffer) error {
+// encodeJSON appends v and a newline to buf, without escaping HTML characters.
+func encodeJSON(buf *bytes.Buffer, v any) error {
 	enc := json.NewEncoder(buf)
 	enc.SetEscapeHTML(false)
-	return enc.Encode(e)
+	return enc.Encode(v)
 }

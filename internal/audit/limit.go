@@ -58,14 +58,12 @@ func truncateEntry(line []byte, limit int) (*Entry, error) {
 	}
 	tree["truncated"] = true
 	var text bytes.Buffer
-	enc := json.NewEncoder(&text)
-	enc.SetEscapeHTML(false)
 	for size := limit / 2; size >= minValueBytes; size /= 2 {
 		for name, v := range tree {
 			tree[name] = truncateValue(v, size)
 		}
 		text.Reset()
-		if err := enc.Encode(tree); err != nil {
+		if err := encodeJSON(&text, tree); err != nil {
 			return nil, err
 		}
 		if text.Len() <= limit-minValueBytes { // The timestamp is set again later, and may grow.

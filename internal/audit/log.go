@@ -116,14 +116,12 @@ func (l *Log) RecordChange(e *Entry) error {
 	}
 	b := l.enqueue(e, true)
 	if b != nil && (l.cfg.Required || !l.failing.Load()) {
-		wait := time.NewTimer(writeTimeout)
-		defer wait.Stop()
 		select {
 		case <-b.done:
 			if !b.failed {
 				return nil
 			}
-		case <-wait.C:
+		case <-time.After(writeTimeout):
 			l.reportFailure(errWriteTimeout)
 		}
 	}
@@ -139,12 +137,10 @@ func (l *Log) flush() {
 	b := l.next
 	l.mu.Unlock()
 	l.signal()
-	wait := time.NewTimer(writeTimeout)
-	defer wait.Stop()
 	select {
 	case <-b.done:
 	case <-l.done:
-	case <-wait.C:
+	case <-time.After(writeTimeout):
 	}
 }
 
@@ -188,7 +184,7 @@ func (l *Log) encodeEntry(e *Entry, limit int) (err error) {
 	for {
 		e.Time = l.cfg.Now().UTC() // set under the lock, so that lines are in time order
 		l.line.Reset()
-		if err := e.encode(&l.line); err != nil || l.line.Len() <= limit || e.Truncated {
+		if err := encodeJSON(&l.line, e); err != nil || l.line.Len() <= limit || e.Truncated {
 			return err
 		}
 		long := bytes.Clone(l.line.Bytes())
@@ -260,7 +256,7 @@ func (l *Log) prependGap(b *batch, lost lossCounts) {
 	e := Entry{Version: Version, Deployment: l.cfg.Deployment, Node: l.cfg.Node, Time: l.cfg.Now().UTC(), Event: EventGap, Trigger: Self, Lost: lost.all}
 	e.LostUnprotected = lost.unprotected
 	var line bytes.Buffer
-	if e.encode(&line) == nil {
+	if encodeJSON(&line, &e) == nil {
 		b.lines = append(line.Bytes(), b.lines...)
 		b.count++
 	}

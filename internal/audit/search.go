@@ -208,9 +208,7 @@ func (f *Filter) requiredSubstrings() (substrings [][]byte) {
 			continue
 		}
 		var b bytes.Buffer
-		enc := json.NewEncoder(&b)
-		enc.SetEscapeHTML(false)
-		if enc.Encode(text) == nil {
+		if encodeJSON(&b, text) == nil {
 			substrings = append(substrings, bytes.Trim(bytes.TrimSpace(b.Bytes()), `"`))
 		}
 	}

@@ -130,7 +130,7 @@ func (w *writer) recordInheritedLoss() error {
 func (w *writer) writeEvent(e *Entry) error {
 	e.Version, e.Deployment, e.Node, e.Time, e.Trigger = Version, w.cfg.Deployment, w.cfg.Node, w.cfg.Now().UTC(), Self
 	var line bytes.Buffer
-	if err := e.encode(&line); err != nil {
+	if err := encodeJSON(&line, e); err != nil {
 		return err
 	}
 	return w.append(line.Bytes())

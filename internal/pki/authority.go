@@ -111,12 +111,7 @@ func (a *authority) createCert(path string, now time.Time, rand io.Reader) error
 
 // selfSign creates the authority's self-signed certificate.
 func (a *authority) selfSign(commonName string, now time.Time, rand io.Reader) error {
-	serial, err := newSerial(rand)
-	if err != nil {
-		return err
-	}
 	template := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{Organization: []string{organization}, CommonName: commonName},
 		NotBefore:             now.Add(-clockSkewAllowance),
 		NotAfter:              now.Add(caLifetime),
@@ -129,7 +124,7 @@ func (a *authority) selfSign(commonName string, now time.Time, rand io.Reader) e
 	if a.cert != nil && a.cert.NotAfter.After(template.NotAfter) {
 		template.NotAfter = a.cert.NotAfter
 	}
-	der, err := x509.CreateCertificate(rand, template, template, &a.key.PublicKey, a.key)
+	der, err := signCertificate(rand, template, template, &a.key.PublicKey, a.key)
 	if err != nil {
 		return fmt.Errorf("pki: create CA certificate: %w", err)
 	}
@@ -142,13 +137,15 @@ func (a *authority) selfSign(commonName string, now time.Time, rand io.Reader) e
 // hasIssued reports whether the authority signed c.
 func (a *authority) hasIssued(c *x509.Certificate) bool { return c.CheckSignatureFrom(a.cert) == nil }
 
-func newSerial(rand io.Reader) (*big.Int, error) {
+// signCertificate is like x509.CreateCertificate, but first gives template a random serial number.
+func signCertificate(rand io.Reader, template, parent *x509.Certificate, subject *ecdsa.PublicKey, signer *ecdsa.PrivateKey) ([]byte, error) {
 	var b [16]byte
 	if _, err := io.ReadFull(rand, b[:]); err != nil {
-		return nil, fmt.Errorf("pki: read random bytes: %w", err)
+		return nil, fmt.Errorf("read random bytes: %w", err)
 	}
 	b[0] = b[0]&0x7f | 0x40 // make the serial number positive and exactly 16 bytes long
-	return new(big.Int).SetBytes(b[:]), nil
+	template.SerialNumber = new(big.Int).SetBytes(b[:])
+	return x509.CreateCertificate(rand, template, parent, subject, signer)
 }
 
 func certPEM(der []byte) []byte {

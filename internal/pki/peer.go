@@ -91,8 +91,7 @@ type PeerName struct {
 
 // NewPeer derives the authority and issues the first certificate.
 func NewPeer(cfg PeerConfig) (*Peer, error) {
-	switch {
-	case cfg.Node == id.Node{}:
+	if cfg.Node == (id.Node{}) {
 		return nil, errors.New("pki: PeerConfig.Node is required")
 	}
 	if err := kind.Require("pki", cfg, "Program", "Now", "Rand"); err != nil {
@@ -158,22 +157,17 @@ func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error)
 	if err != nil {
 		return nil, fmt.Errorf("pki: generate key: %w", err)
 	}
-	serial, err := newSerial(p.cfg.Rand)
-	if err != nil {
-		return nil, err
-	}
 	template := &x509.Certificate{
-		SerialNumber: serial,
-		Subject:      pkix.Name{Organization: []string{organization}},
-		NotBefore:    now.Add(-clockSkewAllowance),
-		NotAfter:     now.Add(PeerLifetime),
-		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		URIs:         []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeReleaseQuery(p.cfg.Program())}},
+		Subject:     pkix.Name{Organization: []string{organization}},
+		NotBefore:   now.Add(-clockSkewAllowance),
+		NotAfter:    now.Add(PeerLifetime),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		URIs:        []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeReleaseQuery(p.cfg.Program())}},
 
 		BasicConstraintsValid: true,
 	}
-	der, err := x509.CreateCertificate(p.cfg.Rand, template, ca.cert, &key.PublicKey, ca.key)
+	der, err := signCertificate(p.cfg.Rand, template, ca.cert, &key.PublicKey, ca.key)
 	if err != nil {
 		return nil, fmt.Errorf("pki: issue peer certificate: %w", err)
 	}

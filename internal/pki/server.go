@@ -16,6 +16,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -228,24 +229,19 @@ func (s *Server) issue() (*activeCert, error) {
 	if err != nil {
 		return nil, fmt.Errorf("pki: generate key: %w", err)
 	}
-	serial, err := newSerial(s.cfg.Rand)
-	if err != nil {
-		return nil, err
-	}
 	now := s.cfg.Now()
 	template := &x509.Certificate{
-		SerialNumber: serial,
-		Subject:      pkix.Name{Organization: []string{organization}, CommonName: s.hosts.names[0]},
-		NotBefore:    now.Add(-clockSkewAllowance),
-		NotAfter:     minTime(now.Add(Lifetime), s.ca.cert.NotAfter),
-		KeyUsage:     x509.KeyUsageDigitalSignature,
-		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
-		DNSNames:     s.hosts.names,
-		IPAddresses:  s.hosts.ips,
+		Subject:     pkix.Name{Organization: []string{organization}, CommonName: s.hosts.names[0]},
+		NotBefore:   now.Add(-clockSkewAllowance),
+		NotAfter:    slices.MinFunc([]time.Time{now.Add(Lifetime), s.ca.cert.NotAfter}, time.Time.Compare),
+		KeyUsage:    x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
+		DNSNames:    s.hosts.names,
+		IPAddresses: s.hosts.ips,
 
 		BasicConstraintsValid: true,
 	}
-	der, err := x509.CreateCertificate(s.cfg.Rand, template, s.ca.cert, &key.PublicKey, s.ca.key)
+	der, err := signCertificate(s.cfg.Rand, template, s.ca.cert, &key.PublicKey, s.ca.key)
 	if err != nil {
 		return nil, fmt.Errorf("pki: issue certificate: %w", err)
 	}
@@ -269,11 +265,4 @@ func (s *Server) issue() (*activeCert, error) {
 	s.cfg.Logger.LogAttrs(context.Background(), slog.LevelInfo, "issued a certificate",
 		slog.Any("names", s.hosts.names), slog.Time("expires", template.NotAfter))
 	return &activeCert{tls: &pair, selfIssued: true}, nil
-}
-
-func minTime(a, b time.Time) time.Time {
-	if a.Before(b) {
-		return a
-	}
-	return b
 }

@@ -26,17 +26,13 @@ func NewTemporaryCertificate(hosts []string, now time.Time, rand io.Reader) (*tl
 	if err != nil {
 		return nil, fmt.Errorf("pki: generate key: %w", err)
 	}
-	serial, err := newSerial(rand)
-	if err != nil {
-		return nil, err
-	}
 	template := &x509.Certificate{
-		SerialNumber: serial, Subject: pkix.Name{Organization: []string{organization}, CommonName: "Holdfast, before there is a cluster"},
+		Subject:   pkix.Name{Organization: []string{organization}, CommonName: "Holdfast, before there is a cluster"},
 		NotBefore: now.Add(-clockSkewAllowance), NotAfter: now.Add(temporaryLifetime),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames: h.names, IPAddresses: h.ips,
 	}
-	der, err := x509.CreateCertificate(rand, template, template, &key.PublicKey, key)
+	der, err := signCertificate(rand, template, template, &key.PublicKey, key)
 	if err != nil {
 		return nil, fmt.Errorf("pki: create temporary certificate: %w", err)
 	}

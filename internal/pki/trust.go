@@ -102,12 +102,7 @@ func (a *PeerAuthority) IssueSuccession(successor *PeerAuthority, now time.Time,
 }
 
 func (a *PeerAuthority) crossSign(subject *PeerAuthority, path string, now time.Time, lifetime time.Duration, rand io.Reader) ([]byte, error) {
-	serial, err := newSerial(rand)
-	if err != nil {
-		return nil, err
-	}
 	template := &x509.Certificate{
-		SerialNumber:          serial,
 		Subject:               pkix.Name{Organization: []string{organization}, CommonName: peerAuthName},
 		NotBefore:             now.Add(-clockSkewAllowance),
 		NotAfter:              now.Add(lifetime),
@@ -119,7 +114,7 @@ func (a *PeerAuthority) crossSign(subject *PeerAuthority, path string, now time.
 		AuthorityKeyId: a.cert.SubjectKeyId,
 		URIs:           []*url.URL{{Scheme: peerScheme, Host: crossCertHost, Path: path}},
 	}
-	der, err := x509.CreateCertificate(rand, template, a.cert, &subject.key.PublicKey, a.key)
+	der, err := signCertificate(rand, template, a.cert, &subject.key.PublicKey, a.key)
 	if err != nil {
 		return nil, fmt.Errorf("pki: issue cross-certificate: %w", err)
 	}

@@ -1,6 +1,7 @@
 package kms
 
 import (
+	"cmp"
 	"container/list"
 	"context"
 	"errors"
@@ -64,15 +65,9 @@ func NewBucketKeyCache(cfg BucketConfig) (*BucketKeyCache, error) {
 	if cfg.Now == nil {
 		return nil, errors.New("kms: BucketConfig.Now is required")
 	}
-	if cfg.MaxAge <= 0 {
-		cfg.MaxAge = defaultBucketAge
-	}
-	if cfg.MaxUses <= 0 {
-		cfg.MaxUses = defaultBucketUses
-	}
-	if cfg.MaxKeys <= 0 {
-		cfg.MaxKeys = defaultBucketKeys
-	}
+	cfg.MaxAge = cmp.Or(cfg.MaxAge, defaultBucketAge)
+	cfg.MaxUses = cmp.Or(cfg.MaxUses, defaultBucketUses)
+	cfg.MaxKeys = cmp.Or(cfg.MaxKeys, defaultBucketKeys)
 	return &BucketKeyCache{cfg: cfg, entries: map[bucketKeyID]*list.Element{}, lru: list.New()}, nil
 }
 
@@ -198,8 +193,7 @@ func (b *BucketKeyCache) evictLocked(e *bucketEntry) {
 func (b *BucketKeyCache) Invalidate(keyID string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	for at, next := b.lru.Front(), (*list.Element)(nil); at != nil; at = next {
-		next = at.Next()
+	for _, at := range b.entries {
 		if e := at.Value.(*bucketEntry); keyID == "" || e.id.keyID == keyID {
 			b.evictLocked(e)
 		}

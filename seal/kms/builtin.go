@@ -2,6 +2,7 @@ package kms
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -51,12 +52,8 @@ func (c *Config) validate() error {
 	if err := kind.Require("kms", c, "Secret", "Store", "Rand", "Now"); err != nil {
 		return err
 	}
-	if c.MaxAge <= 0 {
-		c.MaxAge = defaultMaxAge
-	}
-	if c.MaxStale <= 0 {
-		c.MaxStale = defaultMaxStale
-	}
+	c.MaxAge = cmp.Or(c.MaxAge, defaultMaxAge)
+	c.MaxStale = cmp.Or(c.MaxStale, defaultMaxStale)
 	return nil
 }
 

@@ -79,8 +79,7 @@ func (e *Error) Unwrap() error {
 
 // CodeOf returns the code of the first *Error in err's chain, or "" if there is none.
 func CodeOf(err error) Code {
-	var e *Error
-	if errors.As(err, &e) {
+	if e, ok := errors.AsType[*Error](err); ok {
 		return e.Code
 	}
 	return ""

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 
 	"holdfast/api/s3/authz"
@@ -19,17 +20,10 @@ import (
 // isReservedBucketName reports whether name has a prefix or suffix that AWS reserves. Such names
 // are rejected for new buckets, so that a bucket can later move to AWS under the same name.
 func isReservedBucketName(name string) bool {
-	for _, p := range []string{"xn--", "sthree-", "amzn-s3-demo-"} {
-		if strings.HasPrefix(name, p) {
-			return true
-		}
-	}
-	for _, s := range []string{"-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3", "-an"} {
-		if strings.HasSuffix(name, s) {
-			return true
-		}
-	}
-	return false
+	prefixes := []string{"xn--", "sthree-", "amzn-s3-demo-"}
+	suffixes := []string{"-s3alias", "--ol-s3", ".mrap", "--x-s3", "--table-s3", "-an"}
+	return slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) }) ||
+		slices.ContainsFunc(suffixes, func(s string) bool { return strings.HasSuffix(name, s) })
 }
 
 // NewBucket returns the bucket that the headers of a CreateBucket request describe.
@@ -150,9 +144,8 @@ func (s *Service) DeleteBucket(ctx context.Context, b *object.BucketInfo) error 
 
 // getLocation returns the bucket's region. The region us-east-1 is reported as an empty element.
 func (s *Service) getLocation(_ context.Context, r *Request) ([]byte, error) {
-	var doc s3xml.BucketLocation
-	if r.Bucket.Region != DefaultRegion {
-		doc.Region = r.Bucket.Region
+	if r.Bucket.Region == DefaultRegion {
+		return s3xml.BucketLocation("").B, nil
 	}
-	return doc.Encode().B, nil
+	return s3xml.BucketLocation(r.Bucket.Region).B, nil
 }

@@ -157,6 +157,6 @@ func (s *Service) getPolicyStatus(_ context.Context, req *Request) ([]byte, erro
 	if r.Policy == nil && !publicByACL {
 		return nil, s3err.Standard(kind.NoBucketPolicy)
 	}
-	doc := s3xml.PolicyStatus{Public: publicByACL || r.Policy != nil && r.Policy.IsPublic() && !r.Block.RestrictPublicBuckets}
-	return doc.Encode().B, nil
+	public := publicByACL || r.Policy != nil && r.Policy.IsPublic() && !r.Block.RestrictPublicBuckets
+	return s3xml.PolicyStatus(public).B, nil
 }

@@ -226,11 +226,7 @@ func (c postCondition) String() string {
 // checksum fields are exempt. They grant no access, and the policy's author cannot know their
 // values in advance.
 func isExemptField(name string) bool {
-	switch name {
-	case "policy", "signature", "awsaccesskeyid", "x-amz-signature", "file":
-		return true
-	}
-	if strings.HasPrefix(name, "x-ignore-") {
+	if slices.Contains([]string{"policy", "signature", "awsaccesskeyid", "x-amz-signature", "file"}, name) || strings.HasPrefix(name, "x-ignore-") {
 		return true
 	}
 	return slices.ContainsFunc(checksums.All[:], func(a *checksums.Algorithm) bool { return a.WireName == name })
@@ -255,9 +251,6 @@ func (p *postPolicy) checkSize(size int64, complete bool) error {
 // sanitizeForError truncates and escapes a client-supplied string for use in an error message.
 func sanitizeForError(s string) string {
 	const most = 64
-	if len(s) > most {
-		s = s[:most]
-	}
-	q := strconv.Quote(s)
+	q := strconv.Quote(s[:min(len(s), most)])
 	return q[1 : len(q)-1]
 }

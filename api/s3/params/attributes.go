@@ -106,10 +106,7 @@ func userMetadata(h http.Header) (map[string]string, error) {
 		if len(name) <= len(prefixMeta) || !strings.HasPrefix(name, prefixMeta) {
 			continue
 		}
-		v := values[0]
-		if len(values) > 1 {
-			v = strings.Join(values, ",")
-		}
+		v := strings.Join(values, ",")
 		if !ValidHeaderValue(v) {
 			return nil, s3err.BadArgument("The metadata header %s contains invalid characters or is not UTF-8.", strings.ToLower(name))
 		}

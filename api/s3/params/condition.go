@@ -42,10 +42,7 @@ func parseHTTPTime(s string) time.Time {
 	if s == "" {
 		return time.Time{}
 	}
-	t, err := http.ParseTime(s)
-	if err != nil {
-		return time.Time{}
-	}
+	t, _ := http.ParseTime(s) // zero if s is invalid
 	return t
 }
 

@@ -57,12 +57,7 @@ func ParseQuery(dst Query, raw string) (Query, error) {
 
 // Has reports whether the query contains a parameter.
 func (q Query) Has(name string) bool {
-	for i := range q {
-		if q[i].Name == name {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(q, func(p Param) bool { return p.Name == name })
 }
 
 // Get returns the value of a parameter, or "" if it is absent.

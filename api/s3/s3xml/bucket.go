@@ -51,47 +51,32 @@ func (l *ListBuckets) Encode() *xmlio.Writer {
 	return x
 }
 
-// BucketLocation is the response to GetBucketLocation.
-type BucketLocation struct {
-	Region string
-}
-
-// Encode returns the response as XML.
-func (l *BucketLocation) Encode() *xmlio.Writer {
+// BucketLocation returns the response to GetBucketLocation.
+func BucketLocation(region string) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("LocationConstraint")
-	x.Text(l.Region)
+	x.Text(region)
 	x.Close("LocationConstraint")
 	return x
 }
 
-// PolicyStatus is the response to GetBucketPolicyStatus.
-type PolicyStatus struct {
-	Public bool
-}
-
-// Encode returns the response as XML.
-func (s *PolicyStatus) Encode() *xmlio.Writer {
+// PolicyStatus returns the response to GetBucketPolicyStatus.
+func PolicyStatus(public bool) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("PolicyStatus")
-	x.Boolean("IsPublic", s.Public)
+	x.Boolean("IsPublic", public)
 	x.Close("PolicyStatus")
 	return x
 }
 
 const controlNamespace = ` xmlns="http://awss3control.amazonaws.com/doc/2018-08-20/"`
 
-// ResourceTags is the response to the S3 Control operation ListTagsForResource.
-type ResourceTags struct {
-	Tags tagging.Set
-}
-
-// Encode returns the response as XML.
-func (r *ResourceTags) Encode() *xmlio.Writer {
+// ResourceTags returns the response to the S3 Control operation ListTagsForResource.
+func ResourceTags(tags tagging.Set) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Open("ListTagsForResourceResult" + controlNamespace)
 	x.Open("Tags")
-	for _, t := range r.Tags {
+	for _, t := range tags {
 		t.WriteXML(x)
 	}
 	x.Close("Tags")

@@ -35,14 +35,9 @@ func storageClass(class string) string { return cmp.Or(class, "STANDARD") }
 
 // writeChecksum adds a stored checksum to an XML response.
 func writeChecksum(x *xmlio.Writer, v *object.ChecksumValue) {
-	if v == nil {
-		return
-	}
-	if a := checksums.ByID(v.Algorithm); a != nil {
-		x.Elem(a.Element, v.Value)
-		if v.Type != metapb.Checksum_UNSET {
-			x.Elem("ChecksumType", v.Type.String())
-		}
+	writePartChecksum(x, v)
+	if v != nil && checksums.ByID(v.Algorithm) != nil && v.Type != metapb.Checksum_UNSET {
+		x.Elem("ChecksumType", v.Type.String())
 	}
 }
 

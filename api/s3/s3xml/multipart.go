@@ -27,20 +27,13 @@ func (u *InitiateUpload) Encode() *xmlio.Writer {
 	return x
 }
 
-// CopyPart is the response to UploadPartCopy.
-type CopyPart struct {
-	Modified time.Time
-	ETag     string
-	Checksum *object.ChecksumValue
-}
-
-// Encode returns the response as XML.
-func (p *CopyPart) Encode() *xmlio.Writer {
+// CopyPart returns the response to UploadPartCopy.
+func CopyPart(modified time.Time, etag string, checksum *object.ChecksumValue) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CopyPartResult")
-	x.Time("LastModified", p.Modified)
-	x.ETag(p.ETag)
-	writePartChecksum(x, p.Checksum)
+	x.Time("LastModified", modified)
+	x.ETag(etag)
+	writePartChecksum(x, checksum)
 	x.Close("CopyPartResult")
 	return x
 }

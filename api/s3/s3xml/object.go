@@ -9,20 +9,13 @@ import (
 	"holdfast/object"
 )
 
-// CopyObject is the response to CopyObject.
-type CopyObject struct {
-	Modified time.Time
-	ETag     string
-	Checksum *object.ChecksumValue
-}
-
-// Encode returns the response as XML.
-func (o *CopyObject) Encode() *xmlio.Writer {
+// CopyObject returns the response to CopyObject.
+func CopyObject(modified time.Time, etag string, checksum *object.ChecksumValue) *xmlio.Writer {
 	x := xmlio.New(smallSize)
 	x.Root("CopyObjectResult")
-	x.Time("LastModified", o.Modified)
-	x.ETag(o.ETag)
-	writeChecksum(x, o.Checksum)
+	x.Time("LastModified", modified)
+	x.ETag(etag)
+	writeChecksum(x, checksum)
 	x.Close("CopyObjectResult")
 	return x
 }

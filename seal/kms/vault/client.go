@@ -100,8 +100,7 @@ func (c *Client) backoff(failures int) time.Duration {
 
 // isRetryable reports whether err is transient.
 func isRetryable(err error) bool {
-	var s *statusError
-	if errors.As(err, &s) {
+	if s, ok := errors.AsType[*statusError](err); ok {
 		return s.status == http.StatusTemporaryRedirect || s.status == http.StatusTooManyRequests || s.status >= http.StatusInternalServerError
 	}
 	return kms.CodeOf(err) == kms.Unavailable

@@ -74,18 +74,12 @@ func (c *Config) validate() error {
 		return errors.New("vault: set either --vault-token-file, or --vault-role-id with --vault-secret-id-file")
 	}
 	c.Address = u.Scheme + "://" + u.Host
-	c.Mount = strings.Trim(c.Mount, "/")
-	c.Mount = cmp.Or(c.Mount, "transit")
+	c.Mount = cmp.Or(strings.Trim(c.Mount, "/"), "transit")
 	if !isValidMount(c.Mount) || strings.ContainsFunc(c.Namespace, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		return errors.New("vault: --vault-mount or --vault-namespace is invalid; use letters, digits and - _ . /")
 	}
-	if c.Timeout <= 0 {
-		c.Timeout = defaultTimeout
-	}
-	if c.Tries <= 0 {
-		c.Tries = defaultTries
-	}
-	c.Tries = min(c.Tries, maxTries)
+	c.Timeout = cmp.Or(c.Timeout, defaultTimeout)
+	c.Tries = min(cmp.Or(c.Tries, defaultTries), maxTries)
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 
 	"holdfast/seal"
@@ -44,12 +45,7 @@ func (c *Client) generateInVault(ctx context.Context, keyID string, encContext s
 		Bits    int    `json:"bits"`
 		Context []byte `json:"context"`
 	}{8 * seal.KeySize, hashContext(encContext)}
-	var out struct {
-		Data struct {
-			Plaintext  []byte `json:"plaintext"`
-			Ciphertext string `json:"ciphertext"`
-		} `json:"data"`
-	}
+	var out transitResponse
 	if err := c.callWithRetry(ctx, http.MethodPost, c.cfg.Mount+"/datakey/plaintext/"+keyID, in, &out); err != nil {
 		return kms.DataKey{}, toKMSError(err, keyID, false)
 	}
@@ -76,11 +72,7 @@ func (c *Client) transitEncrypt(ctx context.Context, keyID string, plaintext, as
 		Plaintext []byte `json:"plaintext"`
 		AAD       []byte `json:"associated_data"`
 	}{plaintext, associatedData}
-	var out struct {
-		Data struct {
-			Ciphertext string `json:"ciphertext"`
-		} `json:"data"`
-	}
+	var out transitResponse
 	if err := c.callWithRetry(ctx, http.MethodPost, c.cfg.Mount+"/encrypt/"+keyID, in, &out); err != nil {
 		return "", toKMSError(err, keyID, false)
 	}
@@ -143,11 +135,7 @@ type decryptRequest struct {
 }
 
 func (c *Client) transitDecrypt(ctx context.Context, keyID string, in decryptRequest) ([]byte, error) {
-	var out struct {
-		Data struct {
-			Plaintext []byte `json:"plaintext"`
-		} `json:"data"`
-	}
+	var out transitResponse
 	if err := c.callWithRetry(ctx, http.MethodPost, c.cfg.Mount+"/decrypt/"+keyID, in, &out); err != nil {
 		return nil, toKMSError(err, keyID, true)
 	}
@@ -155,11 +143,7 @@ func (c *Client) transitDecrypt(ctx context.Context, keyID string, in decryptReq
 }
 
 func isAEADKeyType(keyType string) bool {
-	switch keyType {
-	case "aes128-gcm96", "aes256-gcm96", "chacha20-poly1305", "xchacha20-poly1305":
-		return true
-	}
-	return false
+	return slices.Contains([]string{"aes128-gcm96", "aes256-gcm96", "chacha20-poly1305", "xchacha20-poly1305"}, keyType)
 }
 
 // isValidCiphertext reports whether s has the form "vault:v<key version>:<base64>" and fits in a
@@ -181,8 +165,8 @@ func hashContext(encContext seal.Context) []byte {
 // toKMSError maps a Vault error response to an S3 error code. Vault returns only an HTTP status and
 // a message, so the message is used to distinguish errors with the same status.
 func toKMSError(err error, keyID string, decrypting bool) error {
-	var s *statusError
-	if !errors.As(err, &s) || kms.CodeOf(err) != "" {
+	s, ok := errors.AsType[*statusError](err)
+	if !ok || kms.CodeOf(err) != "" {
 		return err
 	}
 	contains := func(part string) bool { return strings.Contains(s.message, part) }
@@ -203,4 +187,12 @@ func toKMSError(err error, keyID string, decrypting bool) error {
 
 func corruptBlobError(err error) error {
 	return &kms.Error{Code: kms.Internal, Message: "We encountered an internal error. Please try again.", Err: err}
+}
+
+// transitResponse is the response to a datakey, encrypt or decrypt request.
+type transitResponse struct {
+	Data struct {
+		Plaintext  []byte `json:"plaintext"`
+		Ciphertext string `json:"ciphertext"`
+	} `json:"data"`
 }
