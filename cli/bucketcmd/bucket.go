@@ -52,10 +52,10 @@ func newBucketListCmd(cli *session.CLI) *cobra.Command {
 				break
 			}
 		}
-		if s.JSON {
-			return nil
+		if !s.JSON {
+			t.Print(s.Out)
 		}
-		return t.Write(s.Out)
+		return nil
 	})
 }
 

@@ -62,7 +62,8 @@ func printUserUsage(ctx context.Context, s *session.Session, prefix string, asCS
 		}
 		t.AddRow(name, cmp.Or(r.Account, "-"), strconv.Itoa(r.Buckets), display.Count(r.Objects), display.Count(r.Versions), display.Bytes(r.Bytes))
 	}
-	return t.Write(s.Out)
+	t.Print(s.Out)
+	return nil
 }
 
 func fetchUserUsageRows(ctx context.Context, s *session.Session, prefix string) ([]UserUsageRow, error) {

@@ -59,10 +59,7 @@ func newStatusListCmd(cli *session.CLI, kind string, buildTable func(*operations
 	cmdline.BoolVar(cmd.Flags(), &l.all, "all", false, "also show "+kind+"s that have left the cluster")
 	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
 		return s.PollStatus(ctx, false, func(st *operations.Status) (bool, error) {
-			if s.JSON {
-				return true, s.PrintJSON(jsonValue(st))
-			}
-			return true, buildTable(st, l).Write(s.Out)
+			return true, s.Print(jsonValue(st), func() { buildTable(st, l).Print(s.Out) })
 		})
 	})
 }

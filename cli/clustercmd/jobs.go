@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"context"
 	"errors"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,32 +14,28 @@ import (
 )
 
 func newJobsCmd(cli *session.CLI) *cobra.Command {
-	return &cobra.Command{
+	return cli.Command(&cobra.Command{
 		Use:   "jobs",
 		Short: "Show the state of the background jobs",
 		Long: `Shows the state, the progress and the last error of each background job, combined over all nodes that
 respond. "holdfast admin status" lists a job that is failing or stalled as a problem.`,
 		Example: "  holdfast admin jobs\n  holdfast admin jobs --json | jq '.[] | select(.state == \"failing\")'",
-		Args:    cobra.NoArgs,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			st, err := admin.GetStatus.Call(ctx, s.Client, admin.None{})
-			switch {
-			case err != nil:
-				return err
-			case st.Jobs == nil:
-				return errors.New("the node runs a release before 0.5.0, which does not report its jobs; set --endpoint to an upgraded node")
-			case s.JSON:
-				return s.PrintJSON(st.Jobs)
-			}
-			return printJobs(s.Out, st.Jobs)
-		}),
-	}
+	}, func(ctx context.Context, s *session.Session, _ []string) error {
+		st, err := admin.GetStatus.Call(ctx, s.Client, admin.None{})
+		switch {
+		case err != nil:
+			return err
+		case st.Jobs == nil:
+			return errors.New("the node runs a release before 0.5.0, which does not report its jobs; set --endpoint to an upgraded node")
+		}
+		return s.Print(st.Jobs, func() { printJobs(s.Out, st.Jobs) })
+	})
 }
 
-func printJobs(w io.Writer, all []jobs.Status) error {
+func printJobs(w *display.Screen, all []jobs.Status) {
 	t := display.NewTable("JOB", "STATE", "PROGRESS", "LEFT", "LAST SUCCESS", "LAST ERROR")
 	for _, j := range all {
-		progress, left, success := "-", "-", "-"
+		progress, left := "-", "-"
 		if j.Total > 0 {
 			progress = display.Count(j.Done) + " of " + display.Plural(j.Total, j.Unit)
 		} else if j.Done > 0 {
@@ -49,10 +44,7 @@ func printJobs(w io.Writer, all []jobs.Status) error {
 		if j.SecondsLeft > 0 {
 			left = display.Duration(time.Duration(j.SecondsLeft) * time.Second)
 		}
-		if !j.LastSuccess.IsZero() {
-			success = display.Timestamp(j.LastSuccess)
-		}
-		t.AddRow(j.Name, string(j.State), progress, left, success, display.OrDash(j.LastError))
+		t.AddRow(j.Name, string(j.State), progress, left, display.OptionalTimestamp(j.LastSuccess), display.OrDash(j.LastError))
 	}
-	return t.Write(w)
+	t.Print(w)
 }

@@ -38,28 +38,21 @@ Exit status: 0 if all versions are readable; 1 otherwise. With --mark-lost: 0 if
 versions were marked as lost; 1 if some are "away" or "corrupt".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
-		Args: cobra.NoArgs,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			all, err := fetchLostVersions(ctx, s, bucket, cluster)
-			if err != nil {
-				return err
-			}
-			if s.JSON {
-				err = s.PrintJSON(all)
-			} else {
-				err = printLostVersions(s, all)
-			}
-			if err != nil {
-				return err
-			}
-			return summarizeLostVersions(s, all.Versions, cluster != "")
-		}),
 	}
 	cmd.Flags().StringVar(&bucket, "bucket", "", "only scan this `bucket`")
 	cmd.Flags().StringVar(&cluster, "mark-lost", "", "permanently abandon the data of lost objects; pass the cluster `ID` to confirm")
 	cmd.Flags().StringVar(&cluster, "give-up", "", "alias for --mark-lost, for compatibility with release 0.3.0 and earlier")
 	_ = cmd.Flags().MarkHidden("give-up")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		all, err := fetchLostVersions(ctx, s, bucket, cluster)
+		if err != nil {
+			return err
+		}
+		if err := s.Print(all, func() { printLostVersions(s, all) }); err != nil {
+			return err
+		}
+		return summarizeLostVersions(s, all.Versions, cluster != "")
+	})
 }
 
 // summarizeLostVersions prints the number of versions that were marked as permanently lost by
@@ -102,16 +95,14 @@ func fetchLostVersions(ctx context.Context, s *session.Session, bucket, clusterI
 		if all.After == "" {
 			return all, nil
 		}
-		if !s.JSON {
-			line.Show(fmt.Sprintf("%s scanned, %d unreadable", display.Plural(int64(all.Scanned), "version"), len(all.Versions)))
-		}
+		line.Show(fmt.Sprintf("%s scanned, %d unreadable", display.Plural(int64(all.Scanned), "version"), len(all.Versions)))
 	}
 }
 
-func printLostVersions(s *session.Session, page *admin.LostPage) error {
+func printLostVersions(s *session.Session, page *admin.LostPage) {
 	if len(page.Versions) == 0 {
-		_, err := fmt.Fprintf(s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(page.Scanned), "version"))
-		return err
+		fmt.Fprintf(s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(page.Scanned), "version"))
+		return
 	}
 	modified := "MODIFIED"
 	if s.Out.Terminal { // "bucket restore" reads a time without a zone as local time
@@ -125,7 +116,8 @@ func printLostVersions(s *session.Session, page *admin.LostPage) error {
 		} else if v.Corrupt {
 			state = "corrupt"
 		}
-		t.AddRow(v.Bucket, strconv.Quote(v.Key), v.VersionID, display.Bytes(v.Size), v.Modified.UTC().Format(time.DateTime), fmt.Sprintf("%d of %d", v.Shards, v.Needed), state)
+		t.AddRow(v.Bucket, strconv.Quote(v.Key), v.VersionID, display.Bytes(v.Size),
+			v.Modified.UTC().Format(time.DateTime), fmt.Sprintf("%d of %d", v.Shards, v.Needed), state)
 	}
-	return t.Write(s.Out)
+	t.Print(s.Out)
 }

@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,7 +31,7 @@ limit the rate. The limit also applies to re-encoding after a scheme change, but
 
 // newTaskStatusCmd returns the "status" subcommand for a background task (rebalance, repair or
 // scrub). The subcommand prints its output with printFn and supports --watch.
-func newTaskStatusCmd(cli *session.CLI, task, short string, printFn func(io.Writer, *operations.Status) error) *cobra.Command {
+func newTaskStatusCmd(cli *session.CLI, task, short string, printFn func(*display.Screen, *operations.Status)) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "status",
 		Short:   short,
@@ -116,29 +115,28 @@ func formatRebalanceSummary(status *operations.RebalanceStatus) string {
 	return text
 }
 
-func printRebalance(w io.Writer, s *operations.Status) error {
+func printRebalance(w *display.Screen, s *operations.Status) {
 	r := &s.Rebalance
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, display.Printable(text)) }
-	line("Rebalance", formatRebalanceSummary(r))
+	w.PrintField("Rebalance", formatRebalanceSummary(r))
 	rate := "at most " + display.Rate(r.LimitPerNode) + " per node"
 	if r.LimitDefault {
 		rate += " (default)"
 	}
-	line("Rate", rate)
+	w.PrintField("Rate", rate)
 	if total := r.MovedBytes + r.LeftBytes; r.LeftShards > 0 && total > 0 {
-		line("Done", fmt.Sprintf("%.0f%%: %s of %s", 100*float64(r.MovedBytes)/float64(total), display.Bytes(r.MovedBytes), display.Bytes(total)))
+		w.PrintField("Done", fmt.Sprintf("%.0f%%: %s of %s", 100*float64(r.MovedBytes)/float64(total), display.Bytes(r.MovedBytes), display.Bytes(total)))
 	}
 	moved := fmt.Sprintf("%s (%s) and %s", display.Plural(r.MovedShards, "shard"),
 		display.Bytes(r.MovedBytes), display.Plural(r.MovedReplicas, "metadata replica"))
 	if r.LeastBytes > 0 {
 		moved += fmt.Sprintf("; the minimum for this change is %s", display.Bytes(r.LeastBytes))
 	}
-	line("Moved", moved)
+	w.PrintField("Moved", moved)
 	if r.WaitingShards > 0 {
-		line("Waiting", display.Plural(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
+		w.PrintField("Waiting", display.Plural(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
 	}
 	if !r.Surveyed {
-		line("", "incomplete: some nodes are still calculating")
+		w.PrintField("", "incomplete: some nodes are still calculating")
 	}
 	t := display.NewTable("DRIVE", "NODE", "PATH", ">SHARDS", ">LEFT")
 	for i := range s.Drives {
@@ -147,8 +145,8 @@ func printRebalance(w io.Writer, s *operations.Status) error {
 		}
 	}
 	if len(t.Rows) == 0 {
-		return nil
+		return
 	}
 	fmt.Fprintf(w, "\nDraining drives\n")
-	return t.Write(w)
+	t.Print(w)
 }

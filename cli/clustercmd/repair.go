@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"context"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -63,10 +62,9 @@ func formatRepairLimit(bytesPerSecond int64) string {
 	return display.Rate(bytesPerSecond) + " per node"
 }
 
-func printRepair(w io.Writer, s *operations.Status) error {
+func printRepair(w *display.Screen, s *operations.Status) {
 	r := &s.Repair
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, display.Printable(text)) }
-	line("Redundancy", formatRedundancy(s))
+	w.PrintField("Redundancy", formatRedundancy(s))
 	queued := display.Plural(r.Queued, "object")
 	if r.LeftBytes > 0 {
 		queued += " (" + display.Bytes(r.LeftBytes) + " of shards)"
@@ -74,16 +72,16 @@ func printRepair(w io.Writer, s *operations.Status) error {
 	if r.EtaSeconds > 0 {
 		queued += fmt.Sprintf(", %s, about %s left", display.Rate(r.BytesPerSecond), display.Duration(time.Duration(r.EtaSeconds)*time.Second))
 	}
-	line("To repair", queued)
+	w.PrintField("To repair", queued)
 	rebuilt := fmt.Sprintf("%s (%s) since the nodes started", display.Plural(r.Rebuilt, "shard"), display.Bytes(r.RebuiltBytes))
 	if r.Failed > 0 {
 		rebuilt += "; " + display.Plural(r.Failed, "failure") + ", retrying"
 	}
-	line("Rebuilt", rebuilt)
-	line("Rate limit", formatRepairLimit(r.LimitPerNode))
-	line("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed",
+	w.PrintField("Rebuilt", rebuilt)
+	w.PrintField("Rate limit", formatRepairLimit(r.LimitPerNode))
+	w.PrintField("Deleted", fmt.Sprintf("%s removed from the drives, %s waiting; %s removed",
 		display.Plural(r.Reclaimed, "object"), display.Count(r.Garbage), display.Plural(r.Orphans, "orphan shard")))
-	line("Wait", display.Duration(time.Duration(r.AfterSeconds)*time.Second)+" until the data of an unreachable drive is rebuilt")
+	w.PrintField("Wait", display.Duration(time.Duration(r.AfterSeconds)*time.Second)+" until the data of an unreachable drive is rebuilt")
 	if len(r.Waiting) > 0 {
 		fmt.Fprintf(w, "\nUnreachable drives\n")
 		t := display.NewTable("DRIVE", "NODE", "PATH", "UNREACHABLE FOR", "REBUILD IN", ">SHARDS")
@@ -98,12 +96,10 @@ func printRepair(w io.Writer, s *operations.Status) error {
 			}
 			t.AddRow(display.ShortID(d.Drive), display.OrDash(d.Node), display.OrDash(d.Path), display.Duration(s.At.Sub(d.Since)), begins, shards)
 		}
-		if err := t.Write(w); err != nil {
-			return err
-		}
+		t.Print(w)
 	}
 	if len(r.Lost) == 0 {
-		return nil
+		return
 	}
 	fmt.Fprintf(w, "\nLost drives being rebuilt\n")
 	t := display.NewTable("DRIVE", "NODE", "PATH", "REASON")
@@ -114,5 +110,5 @@ func printRepair(w io.Writer, s *operations.Status) error {
 		}
 		t.AddRow(display.ShortID(d.Drive), display.OrDash(d.Node), display.OrDash(d.Path), reason)
 	}
-	return t.Write(w)
+	t.Print(w)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"strings"
 	"time"
@@ -236,7 +235,7 @@ func formatReencoding(st *operations.Status) string {
 }
 
 // printSchemeSummary prints the lines about schemes in the output of "admin status".
-func printSchemeSummary(line func(head, text string), st *operations.Status) {
+func printSchemeSummary(w *display.Screen, st *operations.Status) {
 	s := st.Schemes
 	if s == nil {
 		return
@@ -253,48 +252,47 @@ func printSchemeSummary(line func(head, text string), st *operations.Status) {
 		amounts = append(amounts[:maxSummarySchemes], `more in "holdfast admin scheme status"`)
 	}
 	if len(amounts) > 0 {
-		line("Data", strings.Join(amounts, ", "))
+		w.PrintField("Data", strings.Join(amounts, ", "))
 	}
 	if !s.Done {
-		line("Re-encoding", formatReencoding(st))
+		w.PrintField("Re-encoding", formatReencoding(st))
 	}
-	printSchemeAdvice(line, s)
+	printSchemeAdvice(w, s)
 }
 
 // maxSummarySchemes is the maximum number of schemes that "admin status" lists. Schemes with the
 // least parity are listed first.
 const maxSummarySchemes = 4
 
-func printSchemeAdvice(line func(head, text string), s *operations.SchemeStatus) {
+func printSchemeAdvice(w *display.Screen, s *operations.SchemeStatus) {
 	if s.WriteScheme != "" {
-		line("Writes", "use "+s.WriteScheme+" until more drives are online")
+		w.PrintField("Writes", "use "+s.WriteScheme+" until more drives are online")
 	}
 	if s.Suggested != "" {
-		line("Suggestion", fmt.Sprintf(`scheme %s %s: run "holdfast admin scheme set %[1]s"`, s.Suggested, s.Benefit))
+		w.PrintField("Suggestion", fmt.Sprintf(`scheme %s %s: run "holdfast admin scheme set %[1]s"`, s.Suggested, s.Benefit))
 	}
 }
 
-func printSchemes(w io.Writer, st *operations.Status) error {
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, display.Printable(text)) }
+func printSchemes(w *display.Screen, st *operations.Status) {
 	s := st.Schemes
 	if s == nil {
-		line("Scheme", st.Scheme+`; to change it, first finish the upgrade ("holdfast admin upgrade")`)
-		return nil
+		w.PrintField("Scheme", st.Scheme+`; to change it, first finish the upgrade ("holdfast admin upgrade")`)
+		return
 	}
-	line("Scheme", fmt.Sprintf("%s, with %s per metadata group", st.Scheme, display.Plural(s.Replicas, "replica")))
-	line("Width", formatSchemeWidth(s.FullWidth))
-	line("Re-encoding", formatReencoding(st))
+	w.PrintField("Scheme", fmt.Sprintf("%s, with %s per metadata group", st.Scheme, display.Plural(s.Replicas, "replica")))
+	w.PrintField("Width", formatSchemeWidth(s.FullWidth))
+	w.PrintField("Re-encoding", formatReencoding(st))
 	if s.LastError != "" {
-		line("Last error", s.LastError)
+		w.PrintField("Last error", s.LastError)
 	}
-	printSchemeAdvice(line, s)
+	printSchemeAdvice(w, s)
 	if len(s.Data) == 0 {
-		return nil
+		return
 	}
 	t := display.NewTable("SCHEME", "STATE", ">OBJECTS OR PARTS", ">SIZE", ">ON DRIVES")
 	for _, d := range s.Data {
 		t.AddRow(d.Scheme, d.State, display.Count(d.Count), display.Bytes(d.Bytes), display.Bytes(d.StoredBytes))
 	}
 	fmt.Fprintln(w)
-	return t.Write(w)
+	t.Print(w)
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 
@@ -220,14 +219,14 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 	return "completed on all nodes, last at " + display.Timestamp(status.Oldest) + findings
 }
 
-func printScrub(w io.Writer, s *operations.Status) error {
-	fmt.Fprintf(w, "%-12s%s\n", "Scrub", formatScrubSummary(&s.Scrub))
+func printScrub(w *display.Screen, s *operations.Status) {
+	w.PrintField("Scrub", formatScrubSummary(&s.Scrub))
 	if limit := s.Scrub.LimitPerDrive; limit > 0 {
 		rate := "at most " + display.Rate(limit) + " per drive"
 		if s.Scrub.LimitDefault {
 			rate += " (default)"
 		}
-		fmt.Fprintf(w, "%-12s%s\n", "Rate", rate)
+		w.PrintField("Rate", rate)
 	}
 	t := display.NewTable("NODE", "STATE", ">DONE", ">SHARDS", ">DAMAGED", "TIME LEFT", "LAST COMPLETED")
 	for _, n := range s.Scrub.Nodes {
@@ -244,5 +243,5 @@ func printScrub(w io.Writer, s *operations.Status) error {
 		t.AddRow(display.OrDash(n.Name), state, done, display.Count(n.Total), display.Count(n.Damaged), left, last)
 	}
 	fmt.Fprintln(w)
-	return t.Write(w)
+	t.Print(w)
 }

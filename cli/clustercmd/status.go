@@ -30,7 +30,6 @@ type statusOptions struct{ all, groups bool }
 
 func newStatusCmd(cli *session.CLI) *cobra.Command {
 	var l statusOptions
-	var watch bool
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show nodes, drives, health, capacity and redundancy",
@@ -44,26 +43,24 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
   holdfast admin status --watch
   holdfast admin status --groups --all
   holdfast admin status --json | jq -r '.drives[] | select(.alive | not) | .id'`,
-		Args: cobra.NoArgs,
-		RunE: cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			full := true
-			err := showStatus(ctx, s, watch, func(w io.Writer, st *operations.Status) error {
-				full = !st.Health.Has(health.RedundancyReduced, "")
-				return printStatus(w, st, l)
-			})
-			if err == nil && !full && !watch {
-				return errReducedRedundancy
-			}
-			return err
-		}),
 	}
-	cmdline.BoolVar(cmd.Flags(), &watch, "watch", false, "refresh the output until you press Ctrl-C")
+	watch := cmdline.Bool(cmd, "watch", "refresh the output until you press Ctrl-C")
 	cmdline.BoolVar(cmd.Flags(), &l.groups, "groups", false, "also show the metadata groups")
 	cmdline.BoolVar(cmd.Flags(), &l.all, "all", false, "also show drives and nodes that have left the cluster")
-	return cmd
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		full := true
+		err := showStatus(ctx, s, *watch, func(w *display.Screen, st *operations.Status) {
+			full = !st.Health.Has(health.RedundancyReduced, "")
+			printStatus(w, st, l)
+		})
+		if err == nil && !full && !*watch {
+			return errReducedRedundancy
+		}
+		return err
+	})
 }
 
-func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
+func printStatus(w *display.Screen, s *operations.Status, opts statusOptions) {
 	fronts := 0
 	nodes := 0
 	for _, n := range s.Nodes {
@@ -88,20 +85,13 @@ func printStatus(w io.Writer, s *operations.Status, opts statusOptions) error {
 	printHealthSummary(w, s)
 	printProblems(w, s.Health)
 	fmt.Fprintln(w)
-	if err := nodeTable(s, opts).Write(w); err != nil {
-		return err
-	}
+	nodeTable(s, opts).Print(w)
 	fmt.Fprintln(w)
-	if err := driveTable(s, opts).Write(w); err != nil {
-		return err
-	}
+	driveTable(s, opts).Print(w)
 	if opts.groups {
 		fmt.Fprintln(w)
-		if err := groupTable(s).Write(w); err != nil {
-			return err
-		}
+		groupTable(s).Print(w)
 	}
-	return nil
 }
 
 // printProblems prints each problem with its code, and indents symptoms below their cause.
@@ -122,40 +112,40 @@ func printProblems(w io.Writer, all health.List) {
 }
 
 // printHealthSummary prints a short summary of the cluster's health.
-func printHealthSummary(w io.Writer, s *operations.Status) {
-	line := func(head, text string) { fmt.Fprintf(w, "%-12s%s\n", head, display.Printable(text)) }
-	line("Redundancy", formatRedundancy(s))
+func printHealthSummary(w *display.Screen, s *operations.Status) {
+	w.PrintField("Redundancy", formatRedundancy(s))
 	if may := &s.Redundancy.MayFail; may.DataDrives != nil && may.MetadataDrives != nil {
-		line("Tolerates", formatTolerance("data drive", *may.DataDrives))
-		line("", formatTolerance("metadata drive", *may.MetadataDrives))
+		w.PrintField("Tolerates", formatTolerance("data drive", *may.DataDrives))
+		w.PrintField("", formatTolerance("metadata drive", *may.MetadataDrives))
 	} else {
-		line("Tolerates", formatTolerance("drive", may.Drives))
+		w.PrintField("Tolerates", formatTolerance("drive", may.Drives))
 	}
 	if t := s.Redundancy.MayFail.Nodes; t != nil {
-		line("", formatTolerance("node", *t))
+		w.PrintField("", formatTolerance("node", *t))
 	}
 	if t := s.Redundancy.MayFail.Zones; t != nil {
-		line("", formatTolerance("zone", *t))
+		w.PrintField("", formatTolerance("zone", *t))
 	}
 	c := s.Capacity
 	away := ""
 	if c.Offline > 0 {
 		away = fmt.Sprintf(", %s unreachable", display.Bytes(c.Offline))
 	}
-	line("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects", display.Bytes(c.Total-c.Offline-c.Free), display.Bytes(c.Total), away, display.Bytes(c.UsableFree)))
+	w.PrintField("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects",
+		display.Bytes(c.Total-c.Offline-c.Free), display.Bytes(c.Total), away, display.Bytes(c.UsableFree)))
 	if c.SmallObjectOverhead > 0 {
-		line("", fmt.Sprintf("small objects take %s extra, because they have fewer data shards", display.Bytes(c.SmallObjectOverhead)))
+		w.PrintField("", fmt.Sprintf("small objects take %s extra, because they have fewer data shards", display.Bytes(c.SmallObjectOverhead)))
 	}
-	printSchemeSummary(line, s)
+	printSchemeSummary(w, s)
 	if s.Metadata != nil {
-		line("Metadata", formatMetadataSummary(s.Metadata))
+		w.PrintField("Metadata", formatMetadataSummary(s.Metadata))
 	}
-	line("Rebalance", formatRebalanceSummary(&s.Rebalance))
-	line("Scrub", formatScrubSummary(&s.Scrub))
+	w.PrintField("Rebalance", formatRebalanceSummary(&s.Rebalance))
+	w.PrintField("Scrub", formatScrubSummary(&s.Scrub))
 	if s.Backup != nil {
-		line("Backup", formatBackupSummary(s.Backup))
+		w.PrintField("Backup", formatBackupSummary(s.Backup))
 	}
-	line("Leaders", formatLeaders(s.Groups))
+	w.PrintField("Leaders", formatLeaders(s.Groups))
 }
 
 // formatMetadataSummary describes the metadata drives and the copies on data drives.
@@ -351,7 +341,8 @@ func driveTable(s *operations.Status, opts statusOptions) *display.Table {
 		if !d.Alive && d.Shards == 0 { // the drive has not reported a shard count since the node started
 			shards = "-"
 		}
-		row := []string{display.ShortID(d.ID), display.OrDash(d.NodeName), display.OrDash(d.Path), formatState(d.State, d.Removed), formatDriveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
+		row := []string{display.ShortID(d.ID), display.OrDash(d.NodeName), display.OrDash(d.Path),
+			formatState(d.State, d.Removed), formatDriveHealth(s.At, &d), size, used, shards, strconv.Itoa(d.Replicas)}
 		if typed {
 			row = append(row, formatDriveType(&d))
 		}
@@ -416,15 +407,13 @@ func groupTable(s *operations.Status) *display.Table {
 }
 
 // showStatus prints the cluster status once or, if watch is set, repeatedly until ctx is canceled.
-func showStatus(ctx context.Context, s *session.Session, watch bool, printFn func(io.Writer, *operations.Status) error) error {
+func showStatus(ctx context.Context, s *session.Session, watch bool, printFn func(*display.Screen, *operations.Status)) error {
 	return s.PollStatus(ctx, watch, func(st *operations.Status) (bool, error) {
 		if s.JSON {
 			return false, s.PrintJSON(st)
 		}
 		page, flush := s.Out.Buffered()
-		if err := printFn(page, st); err != nil {
-			return false, err
-		}
+		printFn(page, st)
 		if watch {
 			if s.Out.Terminal {
 				s.Out.Clear()

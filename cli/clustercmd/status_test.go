@@ -3,7 +3,6 @@ package clustercmd
 import (
 	"bytes"
 	"flag"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -71,18 +70,16 @@ func degradedStatus() *operations.Status {
 	return s
 }
 
-func renderStatus(t *testing.T, print func(io.Writer, *operations.Status) error, s *operations.Status) string {
+func renderStatus(t *testing.T, print func(*display.Screen, *operations.Status), s *operations.Status) string {
 	t.Helper()
 	var b bytes.Buffer
-	if err := print(&b, s); err != nil {
-		t.Fatal(err)
-	}
+	print(display.NewScreen(&b), s)
 	return b.String()
 }
 
 func TestStatusOutputMatchesGolden(t *testing.T) {
-	status := func(l statusOptions) func(io.Writer, *operations.Status) error {
-		return func(w io.Writer, s *operations.Status) error { return printStatus(w, s, l) }
+	status := func(l statusOptions) func(*display.Screen, *operations.Status) {
+		return func(w *display.Screen, s *operations.Status) { printStatus(w, s, l) }
 	}
 	checkGolden(t, "admin-status", renderStatus(t, status(statusOptions{}), clitest.HealthyStatus()))
 	checkGolden(t, "admin-status-trouble", renderStatus(t, status(statusOptions{all: true, groups: true}), degradedStatus()))
@@ -161,12 +158,10 @@ func TestStatusPrintsEveryProblemWithItsCode(t *testing.T) {
 
 func TestJobsOutputMatchesGolden(t *testing.T) {
 	var text strings.Builder
-	if err := printJobs(&text, []jobs.Status{
+	printJobs(display.NewScreen(&text), []jobs.Status{
 		{Name: "growth", State: jobs.Idle, LastSuccess: clitest.Time},
 		{Name: "lifecycle", State: jobs.Failing, Done: 1200, Unit: "version", LastError: "bucket logs: no leader\x1b"},
 		{Name: "scrub", State: jobs.Running, Done: 6000, Total: 24000, Unit: "shard", SecondsLeft: 180},
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
 	checkGolden(t, "admin-jobs", text.String())
 }

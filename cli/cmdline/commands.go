@@ -82,7 +82,6 @@ func visibleSubcommands(groups ...*cobra.Command) (all []*cobra.Command) {
 // argumentError reports a missing or unexpected positional argument.
 type argumentError struct{ problem, usage string }
 
-// Error implements error.
 func (e *argumentError) Error() string { return e.problem + "; usage: " + e.usage }
 
 // CheckArguments makes cmd and its subcommands check their positional arguments against their usage
@@ -148,6 +147,7 @@ func CheckArgumentCount(cmd *cobra.Command, usageLine string, args []string) err
 // particular outcome from a general failure. No error message is printed for it.
 type ExitStatus int
 
+// Error implements error.
 func (e ExitStatus) Error() string { return "exit status " + strconv.Itoa(int(e)) }
 
 // Group returns a command that only groups subcommands.

@@ -5,7 +5,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -81,16 +80,16 @@ func speedtest(ctx context.Context, s *session.Session, o diagnostics.Options) e
 			Bottlenecks []diagnostics.Bottleneck `json:"bottlenecks"`
 		}{report, append([]diagnostics.Bottleneck{}, report.Bottlenecks()...)})
 	}
-	return errors.Join(PrintSpeedtest(s.Out, &report), err)
+	PrintSpeedtest(s.Out, &report)
+	return err
 }
 
 // PrintSpeedtest prints the measurements and the bottlenecks of a report.
-func PrintSpeedtest(w io.Writer, r *diagnostics.Report) error {
-	var errs []error
+func PrintSpeedtest(w *display.Screen, r *diagnostics.Report) {
 	for _, t := range []*display.Table{driveSpeedTable(r), linkSpeedTable(r), nodeSpeedTable(r)} {
 		if len(t.Rows) > 0 {
 			fmt.Fprintln(w)
-			errs = append(errs, t.Write(w))
+			t.Print(w)
 		}
 	}
 	fmt.Fprintln(w)
@@ -98,16 +97,15 @@ func PrintSpeedtest(w io.Writer, r *diagnostics.Report) error {
 		fmt.Fprintf(w, "%-12sPUT %s, GET %s\n", "Cluster", formatMeasuredRate(o.Put), formatMeasuredRate(o.Get))
 	}
 	for _, s := range r.Skipped {
-		fmt.Fprintf(w, "%-12s%s\n", "Skipped", display.Printable(s.Subject+": "+s.Reason))
+		w.PrintField("Skipped", s.Subject+": "+s.Reason)
 	}
 	found := r.Bottlenecks()
 	for _, b := range found {
-		fmt.Fprintf(w, "%-12s%s\n", "Bottleneck", display.Printable(b.Message))
+		w.PrintField("Bottleneck", b.Message)
 	}
 	if len(found) == 0 {
-		fmt.Fprintf(w, "%-12s%s\n", "Bottleneck", "unknown, because PUT and GET were not measured")
+		w.PrintField("Bottleneck", "unknown, because PUT and GET were not measured")
 	}
-	return errors.Join(errs...)
 }
 
 func formatMeasuredRate(rate int64) string {

@@ -115,6 +115,11 @@ func (s *Screen) writeRaw(text string) {
 // can print all its output and then check for an error once.
 func (s *Screen) Err() error { return s.err }
 
+// PrintField prints one line with a label and a value. The values of consecutive lines are aligned.
+func (s *Screen) PrintField(label, value string) {
+	fmt.Fprintf(s, "%-12s%s\n", label, Printable(value))
+}
+
 // Clear erases the terminal.
 func (s *Screen) Clear() { s.writeRaw("\x1b[H\x1b[2J") }
 

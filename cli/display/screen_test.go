@@ -16,9 +16,7 @@ func TestTableEscapesCells(t *testing.T) {
 	table := NewTable("A", "B")
 	table.AddRow(clitest.HostileText, "x")
 	table.AddRow("grüße\u3000日本", "y")
-	if err := table.Write(&out); err != nil {
-		t.Fatal(err)
-	}
+	table.Print(NewScreen(&out))
 	clitest.CheckTerminalSafe(t, out.String())
 	lines := strings.Split(strings.TrimSpace(out.String()), "\n")
 	if len(lines) != 3 || strings.Contains(out.String(), "\t") || !strings.HasPrefix(lines[2], "grüße\u3000日本") {

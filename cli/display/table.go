@@ -1,7 +1,6 @@
 package display
 
 import (
-	"io"
 	"math"
 	"strings"
 	"unicode/utf8"
@@ -29,15 +28,8 @@ func (t *Table) AddRow(cells ...string) {
 // columnGap separates adjacent columns.
 const columnGap = "  "
 
-// Write prints the table. On a terminal, the table is colored and fitted to the width. Other output
+// Print prints the table. On a terminal, the table is colored and fitted to the width. Other output
 // has one line per row, for scripts.
-func (t *Table) Write(w io.Writer) error {
-	s := NewScreen(w)
-	t.Print(s)
-	return s.Err()
-}
-
-// Print is like Write, but leaves it to the screen's owner to check for errors.
 func (t *Table) Print(s *Screen) {
 	l := tableLayout{rows: t.Rows, width: math.MaxInt, measure: utf8.RuneCountInString}
 	if s.width != nil {

@@ -22,8 +22,9 @@ func writeToTerminal(t *testing.T, tab *Table, width int) string {
 		t.Fatal(err)
 	}
 	go func() {
-		if err := tab.Write(NewScreen(tty)); err != nil {
-			t.Error(err)
+		s := NewScreen(tty)
+		if tab.Print(s); s.Err() != nil {
+			t.Error(s.Err())
 		}
 		tty.Close()
 	}()
@@ -41,9 +42,7 @@ func wideTable() *Table {
 func TestTableFitsTerminalWithoutLosingText(t *testing.T) {
 	t.Setenv("NO_COLOR", "1")
 	var piped bytes.Buffer
-	if err := wideTable().Write(NewScreen(&piped)); err != nil {
-		t.Fatal(err)
-	}
+	wideTable().Print(NewScreen(&piped))
 	for _, width := range []int{0, 200} { // 0 means that the width is unknown
 		if got := writeToTerminal(t, wideTable(), width); got != piped.String() {
 			t.Errorf("width %d:\n%s\nwant:\n%s", width, got, &piped)

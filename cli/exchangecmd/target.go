@@ -200,29 +200,33 @@ Events are dropped if a target does not accept them for so long that a bucket's 
 		if err != nil {
 			return err
 		}
-		if s.JSON {
-			return s.PrintJSON(all)
-		}
-		t := display.NewTable("NAME", "LAST DELIVERY", ">WAITING", ">BEHIND", ">DROPPED", "LAST ERROR")
-		for i := range all {
-			one := &all[i]
-			behind := "-"
-			if one.Backlog > 0 {
-				behind = display.Duration(time.Duration(one.BacklogSeconds) * time.Second)
-			}
-			t.AddRow(one.Name, display.OptionalTimestamp(one.LastSuccess),
-				display.Count(int64(one.Backlog)), behind, display.Count(int64(one.Dropped)), display.OrDash(one.LastError))
-		}
-		if err := t.Write(s.Out); err != nil || name == "" || len(all[0].Buckets) == 0 {
-			return err
-		}
-		fmt.Fprintln(s.Out)
-		t = display.NewTable("BUCKET", ">WAITING", ">DROPPED")
-		for _, b := range all[0].Buckets {
-			t.AddRow(b.Bucket, display.Count(int64(b.Events)), display.Count(int64(b.Dropped)))
-		}
-		return t.Write(s.Out)
+		return s.Print(all, func() { printTargetStatus(s.Out, all, name != "") })
 	})
+}
+
+// printTargetStatus prints the backlog of each target and, if perBucket is set, of the first target's
+// buckets.
+func printTargetStatus(w *display.Screen, all []targets.Status, perBucket bool) {
+	t := display.NewTable("NAME", "LAST DELIVERY", ">WAITING", ">BEHIND", ">DROPPED", "LAST ERROR")
+	for i := range all {
+		one := &all[i]
+		behind := "-"
+		if one.Backlog > 0 {
+			behind = display.Duration(time.Duration(one.BacklogSeconds) * time.Second)
+		}
+		t.AddRow(one.Name, display.OptionalTimestamp(one.LastSuccess),
+			display.Count(int64(one.Backlog)), behind, display.Count(int64(one.Dropped)), display.OrDash(one.LastError))
+	}
+	t.Print(w)
+	if !perBucket || len(all[0].Buckets) == 0 {
+		return
+	}
+	fmt.Fprintln(w)
+	t = display.NewTable("BUCKET", ">WAITING", ">DROPPED")
+	for _, b := range all[0].Buckets {
+		t.AddRow(b.Bucket, display.Count(int64(b.Events)), display.Count(int64(b.Dropped)))
+	}
+	t.Print(w)
 }
 
 func newTargetTestCmd(cli *session.CLI) *cobra.Command {

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/cli/display"
 	"holdfast/exchange/targets"
 )
 
@@ -14,9 +15,7 @@ func TestTargetTableShowsSSECReplication(t *testing.T) {
 		"-":          {Kind: targets.Webhook},
 	} {
 		var out strings.Builder
-		if err := targetTable([]targets.Status{{Target: target}}).Write(&out); err != nil {
-			t.Fatal(err)
-		}
+		targetTable([]targets.Status{{Target: target}}).Print(display.NewScreen(&out))
 		if !strings.HasSuffix(out.String(), " "+want+"\n") {
 			t.Errorf("the last column is not %q:\n%s", want, &out)
 		}

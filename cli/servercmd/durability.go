@@ -83,7 +83,7 @@ func estimateRepairTime(driveSize, repairRate string) (time.Duration, error) {
 	return (repairAfter + time.Duration(size/rate)*time.Second).Round(time.Minute), nil
 }
 
-func printDurability(w io.Writer, c durability.Cluster, schemes string) error {
+func printDurability(out io.Writer, c durability.Cluster, schemes string) error {
 	t := display.NewTable("SCHEME", ">OVERHEAD", ">TOLERATES", ">LOSS PER OBJECT AND YEAR", ">NINES", ">LOSS OF ANY OBJECT PER YEAR")
 	for text := range strings.SplitSeq(schemes, ",") {
 		var err error
@@ -104,9 +104,8 @@ func printDurability(w io.Writer, c durability.Cluster, schemes string) error {
 	if len(t.Rows) == 0 {
 		return errors.New("too few drives for the default erasure coding schemes; specify a scheme with --scheme")
 	}
-	if err := t.Write(w); err != nil {
-		return err
-	}
+	w := display.NewScreen(out)
+	t.Print(w)
 	nodes := ""
 	if c.NodeAFR > 0 {
 		nodes = fmt.Sprintf(", of nodes %.3g%%", 100*c.NodeAFR)

@@ -10,7 +10,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -30,6 +29,7 @@ import (
 	"github.com/minio/minio-go/v7/pkg/encrypt"
 
 	"holdfast/cli/diagnosticcmd"
+	"holdfast/cli/display"
 	"holdfast/cli/local"
 	"holdfast/cluster/diagnostics"
 	"holdfast/erasure"
@@ -290,9 +290,10 @@ func TestSpeedtestFindsSlowNetwork(t *testing.T) {
 	_, text := nodes[0].SendRequest(t, servertest.Root, "s3", "POST", "/-/admin/v1/speedtest?run=a&step=network&milliseconds=100&size=65536&concurrency=1", "")
 	var report diagnostics.Report
 	var out strings.Builder
-	if err := errors.Join(json.Unmarshal([]byte(text), &report), diagnosticcmd.PrintSpeedtest(&out, &report)); err != nil {
+	if err := json.Unmarshal([]byte(text), &report); err != nil {
 		t.Fatal(err)
 	}
+	diagnosticcmd.PrintSpeedtest(display.NewScreen(&out), &report)
 	if !strings.Contains(out.String(), "Bottleneck  the network of node node2: ") {
 		t.Errorf("the slow node was not named:\n%s", &out)
 	}
