@@ -43,7 +43,7 @@ func TestRedundancyIsFullOnceDeletedDriveIsRetired(t *testing.T) {
 	}
 	waitForStatus(t, r, "the drive is retired and no problem is left", func(s operations.Status) bool {
 		retired := slices.ContainsFunc(s.Drives, func(d operations.DriveStatus) bool { return d.State == operations.StateRetired })
-		return retired && s.Redundancy.Full && len(s.Problems) == 0
+		return retired && s.Redundancy.Full && len(s.Trouble) == 0
 	})
 	r.WaitFullRedundancy(t)
 }

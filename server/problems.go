@@ -29,11 +29,11 @@ func (s *server) condition() operations.Condition {
 	c.Load = s.metrics.Load()
 	c.Backups = s.backups.Report()
 	c.RootDigest, c.Jobs = s.rootDigest(), s.jobs.Statuses()
-	c.Health = clockProblems(now, s.directory.Clocks())
+	c.Problems = clockProblems(now, s.directory.Clocks())
 	if shown, err := s.certificate.getCertificate(&tls.ClientHelloInfo{}); err == nil && shown.Leaf != nil {
-		c.Health = append(c.Health, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
+		c.Problems = append(c.Problems, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
-	c.Health = slices.Concat(c.Health, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems())
+	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems())
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }

@@ -43,7 +43,9 @@ func TestFailureLogIncludesCauseAndAdvice(t *testing.T) {
 	}
 	for k, says := range map[kind.Kind]string{kind.Unavailable: "/-/ready", kind.Timeout: "slow drive", kind.Full: "add a drive", kind.Importing: "import switch", kind.Corrupt: "check the drives", kind.Unknown: "report this line"} {
 		b.engine.fail["Put"] = kind.New(k, "cause number %d", k)
-		b.do("PUT", "/docs/n", "x")
+		if got := b.do("PUT", "/docs/n", "x"); strings.Contains(got.body, "<Reason>Importing</Reason>") != (k == kind.Importing) {
+			t.Errorf("kind %d: %s", k, got.body)
+		}
 		log := b.log.String()
 		line := log[strings.LastIndex(strings.TrimSpace(log), "\n")+1:]
 		if !strings.Contains(line, "level=ERROR") || !strings.Contains(line, says) || !strings.Contains(line, fmt.Sprintf("cause number %d", k)) {

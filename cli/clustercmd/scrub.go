@@ -130,7 +130,7 @@ func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error 
 
 // isScrubAdvancing reports whether the time that a running scrub needs can be estimated.
 func isScrubAdvancing(s *operations.Status) bool {
-	return !s.Scrub.Paused && !slices.ContainsFunc(s.Health, func(p health.Problem) bool { return p.Subject.Job == "scrub" })
+	return !s.Scrub.Paused && !slices.ContainsFunc(s.Problems, func(p health.Problem) bool { return p.Subject.Job == "scrub" })
 }
 
 // checkScrubComplete returns an error if a finished scrub did not cover all data.

@@ -50,7 +50,7 @@ Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no no
 	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
 		full := true
 		err := showStatus(ctx, s, *watch, func(w *display.Screen, st *operations.Status) {
-			full = !st.Health.Has(health.RedundancyReduced, "")
+			full = !st.Problems.Has(health.RedundancyReduced, "")
 			printStatus(w, st, l)
 		})
 		if err == nil && !full && !*watch {
@@ -83,7 +83,7 @@ func printStatus(w *display.Screen, s *operations.Status, opts statusOptions) {
 	}
 	fmt.Fprintf(w, ", %s, scheme %s, %s, version %s\n\n", display.Plural(drives, "drive"), s.Scheme, display.Plural(len(s.Groups), "metadata group"), s.Version)
 	printHealthSummary(w, s)
-	printProblems(w, s.Health)
+	printProblems(w, s.Problems)
 	fmt.Fprintln(w)
 	nodeTable(s, opts).Print(w)
 	fmt.Fprintln(w)
@@ -284,7 +284,7 @@ func formatNodeHealth(s *operations.Status, n *operations.NodeStatus) string {
 		return "UNREACHABLE" + formatElapsed(s.At, n.Since)
 	case n.Empty:
 		return "safe to stop"
-	case s.Health.Has(health.NodeOverloaded, n.ID):
+	case s.Problems.Has(health.NodeOverloaded, n.ID):
 		return "overloaded"
 	case !n.Responded:
 		return "slow"

@@ -66,7 +66,7 @@ func degradedStatus() *operations.Status {
 	l.Add(health.GroupDegraded, health.Subject{}, "", "metadata group 5: no leader")
 	l.Add(health.NodeUnreachable, health.Subject{Node: s.Nodes[3].ID}, "Start it", "node node4 is unreachable")
 	l.Add(health.NodeOverloaded, health.Subject{Node: s.Nodes[1].ID}, "", "node node2 is overloaded")
-	s.Health = l.Linked()
+	s.Problems = l.Linked()
 	return s
 }
 

@@ -43,7 +43,7 @@ func TestUsableCapacityFollowsPlacementAndReserves(t *testing.T) {
 		if got := s.Capacity.UsableFree >> 20; got != c.wantMiB {
 			t.Errorf("%s: %d MiB usable, want %d", c.name, got, c.wantMiB)
 		}
-		for _, pair := range [][2]string{{strings.Join(s.Problems, ""), c.problem}, {strings.Join(s.Placement, ""), c.limit}} {
+		for _, pair := range [][2]string{{strings.Join(s.Trouble, ""), c.problem}, {strings.Join(s.Placement, ""), c.limit}} {
 			if got, want := pair[0], pair[1]; !strings.Contains(got, want) || (got == "") != (want == "") {
 				t.Errorf("%s: status reports %q, want %q", c.name, got, want)
 			}

@@ -82,8 +82,8 @@ func TestLaggingStandbyIsReported(t *testing.T) {
 	}
 	w.status[2].Members[1].Lag = time.Minute
 	s := w.newOperator(nil).Status(t.Context())
-	if s.Redundancy.Full || s.Metadata.Copies != 2 || s.Metadata.LagMs != 60_000 || !strings.Contains(strings.Join(s.Problems, "\n"), "1 of 5 metadata groups have fewer than 3") {
-		t.Errorf("%+v, %q", s.Metadata, s.Problems)
+	if s.Redundancy.Full || s.Metadata.Copies != 2 || s.Metadata.LagMs != 60_000 || !strings.Contains(strings.Join(s.Trouble, "\n"), "1 of 5 metadata groups have fewer than 3") {
+		t.Errorf("%+v, %q", s.Metadata, s.Trouble)
 	}
 }
 

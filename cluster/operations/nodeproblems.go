@@ -82,12 +82,12 @@ func (r *nodeReport) addDataProblems(l *health.List, unreachable int) {
 // addOwnProblems adds the problems that a node has found itself.
 func (r *nodeReport) addOwnProblems(l *health.List) {
 	prefix := "node " + displayName(r.node) + ": "
-	for _, p := range r.Health {
+	for _, p := range r.Problems {
 		p.Subject.Node, p.Message = r.node.ID.String(), prefix+p.Message
 		*l = append(*l, p)
 	}
-	if len(r.Health) == 0 {
-		addTexts(l, health.Other, r.subject(), prefix, r.Problems)
+	if len(r.Problems) == 0 {
+		addTexts(l, health.Other, r.subject(), prefix, r.Trouble)
 	}
 	addTexts(l, health.CleanupNeeded, r.subject(), prefix, r.Notes)
 }

@@ -126,8 +126,8 @@ func TestStatusListsUnresponsiveNode(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	v.hosts[2].Stop()
 	s := v.operators[0].Status(t.Context())
-	if s.Redundancy.Full || !strings.Contains(strings.Join(s.Problems, "\n"), "node2 did not respond") {
-		t.Errorf("full %v, %v", s.Redundancy.Full, s.Problems)
+	if s.Redundancy.Full || !strings.Contains(strings.Join(s.Trouble, "\n"), "node2 did not respond") {
+		t.Errorf("full %v, %v", s.Redundancy.Full, s.Trouble)
 	}
 	if v.operators[0].Status(t.Context()).Rebalance.Surveyed {
 		t.Error("Surveyed is set although a node did not respond")
@@ -210,8 +210,8 @@ func TestStartingNodePreventsFullRedundancy(t *testing.T) {
 	}
 	late.Serve(t)
 	v.peers[nodeID(1)] = late.Address
-	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Problems) != 1 {
-		t.Errorf("full %v, %v", s.Redundancy.Full, s.Problems)
+	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Trouble) != 1 {
+		t.Errorf("full %v, %v", s.Redundancy.Full, s.Trouble)
 	}
 }
 
@@ -233,7 +233,7 @@ func TestStatusExplainsUnopenedDrive(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	began := time.Unix(1_000_000, 0).Add(-time.Hour)
 	v.operators[1].cfg.Condition = func() Condition {
-		return Condition{Started: began, Problems: []string{"its clock is wrong"}, Unopened: []UnopenedDrive{
+		return Condition{Started: began, Trouble: []string{"its clock is wrong"}, Unopened: []UnopenedDrive{
 			{Path: "/mnt/a/", Reason: "not mounted", Advice: "Mount it"},
 			{Path: "/mnt/new", Reason: "no such device"},
 		}}
@@ -242,7 +242,7 @@ func TestStatusExplainsUnopenedDrive(t *testing.T) {
 	v.operators[2].cfg.Version = "older"
 	for n, o := range v.operators {
 		s := o.Status(t.Context())
-		told := strings.Join(s.Problems, "\n")
+		told := strings.Join(s.Trouble, "\n")
 		for _, want := range []string{"(node1:/mnt/a) is offline: not mounted. Mount it", "node node1 is not using its data directory /mnt/new: no such device. Check the disk", "node node1: its clock is wrong", "different versions: older on node2; test on node0, node1, node3"} {
 			if !strings.Contains(told, want) {
 				t.Errorf("status of node %d does not contain %q:\n%s", n, want, told)
@@ -281,11 +281,11 @@ func (l staleLayout) View() *cluster.View {
 func TestFullRedundancyRequiresAllNodesToAgree(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	if s := v.operators[0].Status(t.Context()); !s.Redundancy.Full {
-		t.Fatalf("not full: %q", s.Problems)
+		t.Fatalf("not full: %q", s.Trouble)
 	}
 	v.operators[1].cfg.Layout = staleLayout{v.operators[1].cfg.Layout, driveID(0, 1)}
-	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Problems) != 1 || !strings.Contains(s.Problems[0], "cannot reach") {
-		t.Errorf("full %v, %q", s.Redundancy.Full, s.Problems)
+	if s := v.operators[0].Status(t.Context()); s.Redundancy.Full || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "cannot reach") {
+		t.Errorf("full %v, %q", s.Redundancy.Full, s.Trouble)
 	}
 }
 

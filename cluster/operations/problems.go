@@ -35,21 +35,21 @@ func (s *Status) setProblems(l health.List) {
 	if !s.Redundancy.Full {
 		l.Add(health.RedundancyReduced, wholeCluster(), "To follow the repair, run `holdfast admin repair status`", "redundancy is not full")
 	}
-	s.Health = l.Linked()
-	s.Problems = s.Health.Texts(func(p health.Problem) bool { return p.Severity != health.Notice && p.Code != health.RedundancyReduced })
-	s.Placement = s.Health.Texts(func(p health.Problem) bool { return p.Code == health.PlacementLimited })
-	s.Notes = s.Health.Texts(func(p health.Problem) bool { return p.Code == health.CleanupNeeded || p.Code == health.DriveReadErrors })
+	s.Problems = l.Linked()
+	s.Trouble = s.Problems.Texts(func(p health.Problem) bool { return p.Severity != health.Notice && p.Code != health.RedundancyReduced })
+	s.Placement = s.Problems.Texts(func(p health.Problem) bool { return p.Code == health.PlacementLimited })
+	s.Notes = s.Problems.Texts(func(p health.Problem) bool { return p.Code == health.CleanupNeeded || p.Code == health.DriveReadErrors })
 }
 
 // UnmarshalJSON decodes a status. Release 0.4.0 and earlier report their problems only as text, from
 // which it builds the list.
 func (s *Status) UnmarshalJSON(data []byte) error {
 	type fields Status // has no methods
-	if err := json.Unmarshal(data, (*fields)(s)); err != nil || s.Health != nil {
+	if err := json.Unmarshal(data, (*fields)(s)); err != nil || s.Problems != nil {
 		return err
 	}
 	var l health.List
-	addTexts(&l, health.Other, wholeCluster(), "", s.Problems)
+	addTexts(&l, health.Other, wholeCluster(), "", s.Trouble)
 	addTexts(&l, health.PlacementLimited, wholeCluster(), "", s.Placement)
 	addTexts(&l, health.CleanupNeeded, wholeCluster(), "", s.Notes)
 	addSlowdowns(&l, s.Slow)

@@ -139,7 +139,7 @@ func faultsByCode() map[health.Code]fault {
 		health.CheckFailed: func(v *rpcCluster) {
 			v.operators[0].cfg.Check = func(context.Context) (health.List, error) { return nil, errors.New("no answer") }
 		},
-		health.Other: reporting(Condition{Problems: []string{"as reported by 0.4.0"}}),
+		health.Other: reporting(Condition{Trouble: []string{"as reported by 0.4.0"}}),
 	}
 }
 
@@ -164,9 +164,9 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 	} {
 		var found health.List
 		found.Add(code, health.Subject{}, "", "found")
-		faults[code] = reporting(Condition{Health: found})
+		faults[code] = reporting(Condition{Problems: found})
 	}
-	if l := newRPCCluster(t, 3).operators[0].Status(t.Context()).Health; len(l) > 0 {
+	if l := newRPCCluster(t, 3).operators[0].Status(t.Context()).Problems; len(l) > 0 {
 		t.Fatalf("a healthy cluster has the problems %v", l)
 	}
 	for _, name := range healthtest.Codes(t) {
@@ -177,8 +177,8 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 			}
 			faults[code](v)
 			s := roundTrip(t, v.operators[0].Status(t.Context()))
-			if !s.Health.Has(code, "") || s.Redundancy.Full == s.Health.Has(health.RedundancyReduced, "") {
-				t.Fatalf("full redundancy %v, problems %#v", s.Redundancy.Full, s.Health)
+			if !s.Problems.Has(code, "") || s.Redundancy.Full == s.Problems.Has(health.RedundancyReduced, "") {
+				t.Fatalf("full redundancy %v, problems %#v", s.Redundancy.Full, s.Problems)
 			}
 			want := fmt.Sprintf("holdfast_problems{code=%q,severity=%q} ", code, code.Severity())
 			if text := scrape(t, v.operators[0]); !strings.Contains(text, want) || strings.Contains(text, want+"0") {
@@ -226,7 +226,7 @@ func TestThreeLiveNodesExportTheProblems(t *testing.T) {
 
 func TestStatusOfOlderReleaseGetsProblemList(t *testing.T) {
 	s := roundTrip(t, map[string]any{"trouble": []string{"a drive is full"}, "notes": []string{"delete it"}, "redundancy": map[string]bool{"full": false}})
-	if !s.Health.Has(health.Other, "") || !s.Health.Has(health.RedundancyReduced, "") || !slices.Equal(s.Problems, []string{"a drive is full"}) || len(s.Notes) != 1 {
+	if !s.Problems.Has(health.Other, "") || !s.Problems.Has(health.RedundancyReduced, "") || !slices.Equal(s.Trouble, []string{"a drive is full"}) || len(s.Notes) != 1 {
 		t.Errorf("%#v", s)
 	}
 }
@@ -234,7 +234,7 @@ func TestStatusOfOlderReleaseGetsProblemList(t *testing.T) {
 func TestUpgradeWarnsOnlyIfWritesNeedEveryNode(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	upgrading(release.SchemeChanges)(v)
-	if s := v.operators[0].Status(t.Context()); s.Health.Has(health.UpgradePausesWrites, "") {
-		t.Errorf("writes can use a narrower scheme, but the status reports %v", s.Problems)
+	if s := v.operators[0].Status(t.Context()); s.Problems.Has(health.UpgradePausesWrites, "") {
+		t.Errorf("writes can use a narrower scheme, but the status reports %v", s.Trouble)
 	}
 }

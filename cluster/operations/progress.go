@@ -43,9 +43,9 @@ type Condition struct {
 	Unopened []UnopenedDrive `json:"unopened,omitempty"`
 	// Corrupt lists the drives whose metadata is corrupt and awaiting repair.
 	Corrupt []CorruptDrive `json:"corrupt,omitempty"`
-	// Health lists the node's problems. Problems repeats them as text, for release 0.4.0 and earlier.
-	Health   health.List `json:"health,omitempty"`
-	Problems []string    `json:"problems,omitempty"`
+	// Problems lists the node's problems. Trouble repeats them as text, for release 0.4.0 and earlier.
+	Problems health.List `json:"health,omitempty"`
+	Trouble  []string    `json:"problems,omitempty"`
 	// Jobs describes the node's background jobs.
 	Jobs []jobs.Status `json:"jobs,omitempty"`
 	// RootDigest identifies the node's root credentials. It is keyed with the cluster's root key.
@@ -87,7 +87,7 @@ func (o *Operator) Progress() Progress {
 	p := Progress{Version: o.cfg.Version, Unreached: countUnreachableDrives(o.cfg.Layout.View())}
 	if o.cfg.Condition != nil {
 		p.Condition = o.cfg.Condition()
-		p.Problems = append(p.Problems, p.Health.Texts(func(health.Problem) bool { return true })...)
+		p.Trouble = append(p.Trouble, p.Problems.Texts(func(health.Problem) bool { return true })...)
 	}
 	if o.cfg.Healed != nil {
 		p.Healed = o.cfg.Healed()

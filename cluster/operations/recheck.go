@@ -45,5 +45,5 @@ func (o *Operator) ProblemsForMetrics() health.List {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*nodeTimeout)
 	defer cancel()
-	return o.collectStatus(ctx).Health
+	return o.collectStatus(ctx).Problems
 }

@@ -16,8 +16,8 @@ func TestReplicaMoveKeepsFullRedundancy(t *testing.T) {
 	w.status[0].Joint = true
 	w.status[1].Members = append(w.status[1].Members, replica.MemberStatus{RaftID: 9, Drive: driveID(0, 6)})
 	s := o.Status(t.Context())
-	if !s.Redundancy.Full || len(s.Problems) > 0 {
-		t.Errorf("full %v, problems %q", s.Redundancy.Full, s.Problems)
+	if !s.Redundancy.Full || len(s.Trouble) > 0 {
+		t.Errorf("full %v, problems %q", s.Redundancy.Full, s.Trouble)
 	}
 	if s.repaired {
 		t.Error("a node may be stopped during a membership change")
@@ -34,7 +34,7 @@ func TestStatusMentionsReviveOnlyWithoutQuorum(t *testing.T) {
 		}
 		w.kill(drives[:dead]...)
 		*g = replica.GroupStatus{Group: 1, Replicas: []replica.ReplicaStatus{{Drive: drives[2], RaftID: 3, Voters: drives}}}
-		if text := strings.Join(o.Status(t.Context()).Problems, "\n"); strings.Contains(text, "admin revive") != want {
+		if text := strings.Join(o.Status(t.Context()).Trouble, "\n"); strings.Contains(text, "admin revive") != want {
 			t.Errorf("%d of 3 drives offline: %s", dead, text)
 		}
 	}
@@ -43,8 +43,8 @@ func TestStatusMentionsReviveOnlyWithoutQuorum(t *testing.T) {
 func TestLostDataIsNotFullRedundancy(t *testing.T) {
 	_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	k.stats.Lost = 1
-	if s := o.Status(t.Context()); s.Redundancy.Full || !s.repaired || len(s.Problems) != 1 {
-		t.Errorf("full %v, repaired %v, problems %q", s.Redundancy.Full, s.repaired, s.Problems)
+	if s := o.Status(t.Context()); s.Redundancy.Full || !s.repaired || len(s.Trouble) != 1 {
+		t.Errorf("full %v, repaired %v, problems %q", s.Redundancy.Full, s.repaired, s.Trouble)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestStatusWaitsForNewLeaderDuringMove(t *testing.T) {
 			k.busy = false
 		})
 		if s := o.Status(t.Context()); !s.Redundancy.Full {
-			t.Errorf("redundancy is not full: %q", s.Problems)
+			t.Errorf("redundancy is not full: %q", s.Trouble)
 		}
 	})
 }

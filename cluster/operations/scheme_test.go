@@ -233,7 +233,7 @@ func TestThreeNodesKeepWritingWithANarrowerScheme(t *testing.T) {
 	}
 	c.kill([]id.Drive{driveID(2, 0), driveID(2, 1)}...)
 	s := o.Status(t.Context())
-	if text := strings.Join(s.Problems, "\n"); s.Schemes.WriteScheme != "2+2" || strings.Contains(text, "writes fail") || s.Capacity.UsableFree != 2*600 {
+	if text := strings.Join(s.Trouble, "\n"); s.Schemes.WriteScheme != "2+2" || strings.Contains(text, "writes fail") || s.Capacity.UsableFree != 2*600 {
 		t.Errorf("schemes %+v, capacity %+v, problems:\n%s", s.Schemes, s.Capacity, text)
 	}
 }

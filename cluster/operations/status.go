@@ -34,9 +34,9 @@ type Status struct {
 	Backup *metabackup.Status `json:"metadata_backup,omitempty"`
 	// Jobs describes the background jobs, each combined over all nodes.
 	Jobs []jobs.Status `json:"jobs"`
-	// Health lists all problems, with causes before their symptoms. Placement, Notes and Problems
+	// Problems lists all problems, with causes before their symptoms. Placement, Notes and Trouble
 	// repeat parts of it as text.
-	Health health.List `json:"problems"`
+	Problems health.List `json:"problems"`
 	// Placement lists the reasons why data cannot be spread as intended.
 	Placement []string `json:"placement,omitempty"`
 	// Notes are cleanup tasks for the operator that do not affect the cluster's health.
@@ -46,9 +46,9 @@ type Status struct {
 	// RepairedDrives is the number of drives whose metadata tables or Raft log were replaced. Each
 	// node counts from the time it started.
 	RepairedDrives int64 `json:"healed"`
-	// Problems holds human-readable descriptions of the cluster's problems and how to fix them.
-	Problems []string `json:"trouble,omitempty"`
-	// dataProblems holds the entries of Problems that affect stored data.
+	// Trouble describes the problems that are not notices, except for reduced redundancy.
+	Trouble []string `json:"trouble,omitempty"`
+	// dataProblems holds the entries of Trouble that affect stored data.
 	dataProblems []string
 	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
 	repaired bool

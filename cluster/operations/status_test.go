@@ -52,11 +52,11 @@ func TestAnyFaultPreventsFullRedundancy(t *testing.T) {
 		if (s.Redundancy.CorruptDrives == 1) != (what == "a corrupt drive waits") {
 			t.Errorf("%q: %d corrupt drives", what, s.Redundancy.CorruptDrives)
 		}
-		if what != "" && what != "data waits for repair" && what != "repair has not looked" && len(s.Problems) == 0 {
+		if what != "" && what != "data waits for repair" && what != "repair has not looked" && len(s.Trouble) == 0 {
 			t.Errorf("%q: no problem was reported", what)
 		}
-		if what == "" && len(s.Problems) > 0 {
-			t.Errorf("unexpected problems: %v", s.Problems)
+		if what == "" && len(s.Trouble) > 0 {
+			t.Errorf("unexpected problems: %v", s.Trouble)
 		}
 	}
 }
@@ -64,8 +64,8 @@ func TestAnyFaultPreventsFullRedundancy(t *testing.T) {
 func TestReplacedFailedReplicaIsIgnored(t *testing.T) {
 	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	w.status[0].Replicas = []replica.ReplicaStatus{{Drive: driveID(9, 9), Failed: "disk"}}
-	if s := o.Status(t.Context()); !s.Redundancy.Full || len(s.Problems) > 0 {
-		t.Errorf("full %v, %v", s.Redundancy.Full, s.Problems)
+	if s := o.Status(t.Context()); !s.Redundancy.Full || len(s.Trouble) > 0 {
+		t.Errorf("full %v, %v", s.Redundancy.Full, s.Trouble)
 	}
 }
 
@@ -146,8 +146,8 @@ func TestDrainProgressAppearsAfterSurvey(t *testing.T) {
 		t.Fatal(err)
 	}
 	s = o.Status(t.Context())
-	if s.Rebalance.EtaSeconds != 0 || !s.Rebalance.Paused || !strings.Contains(strings.Join(s.Problems, "\n"), "rebalance resume") {
-		t.Errorf("paused: %+v, %v", s.Rebalance, s.Problems)
+	if s.Rebalance.EtaSeconds != 0 || !s.Rebalance.Paused || !strings.Contains(strings.Join(s.Trouble, "\n"), "rebalance resume") {
+		t.Errorf("paused: %+v, %v", s.Rebalance, s.Trouble)
 	}
 }
 
@@ -184,8 +184,8 @@ func TestStatusReportsUnrebuildableDrive(t *testing.T) {
 		if len(s.Repair.Waiting) != 1 || s.Repair.Waiting[0].TooFewDrives != stays {
 			t.Errorf("%d drives: %+v", drives, s.Repair.Waiting)
 		}
-		if len(s.Problems) == 0 || strings.Contains(s.Problems[0], "replace it") != stays || strings.Contains(s.Problems[0], "be rebuilt on other drives") == stays {
-			t.Errorf("%d drives: %q", drives, s.Problems)
+		if len(s.Trouble) == 0 || strings.Contains(s.Trouble[0], "replace it") != stays || strings.Contains(s.Trouble[0], "be rebuilt on other drives") == stays {
+			t.Errorf("%d drives: %q", drives, s.Trouble)
 		}
 	}
 }
@@ -199,13 +199,13 @@ func TestElectionIsNotReportedAsMissingDrive(t *testing.T) {
 		w.status[1].Members[i].Uninformed = i > 0
 	}
 	s := o.Status(t.Context())
-	if may := s.Redundancy.MayFail.Drives; s.Redundancy.Full || may != newTolerance(0, 0) || strings.Contains(strings.Join(s.Problems, "\n"), "missing") {
-		t.Errorf("a new leader: %+v, %q", s.Redundancy, s.Problems)
+	if may := s.Redundancy.MayFail.Drives; s.Redundancy.Full || may != newTolerance(0, 0) || strings.Contains(strings.Join(s.Trouble, "\n"), "missing") {
+		t.Errorf("a new leader: %+v, %q", s.Redundancy, s.Trouble)
 	}
 	w.status[1] = replica.GroupStatus{Group: 1}
 	s = o.Status(t.Context())
-	if may := s.Redundancy.MayFail.Drives; may != newTolerance(-1, -1) || len(s.Problems) == 0 || !strings.Contains(s.Problems[0], "has no leader") {
-		t.Errorf("no leader: %+v, %q", s.Redundancy, s.Problems)
+	if may := s.Redundancy.MayFail.Drives; may != newTolerance(-1, -1) || len(s.Trouble) == 0 || !strings.Contains(s.Trouble[0], "has no leader") {
+		t.Errorf("no leader: %+v, %q", s.Redundancy, s.Trouble)
 	}
 }
 
@@ -213,12 +213,12 @@ func TestGroupProblemsAreSummarized(t *testing.T) {
 	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 8)
 	w.assignReplicas(5)
 	w.kill(driveID(0, 1), driveID(0, 2))
-	got := o.Status(t.Context()).Problems
+	got := o.Status(t.Context()).Trouble
 	if len(got) != 3 || !strings.Contains(got[0], "not back within 15m") || !strings.Contains(got[2], "5 of 5 metadata groups") {
 		t.Errorf("%q", got)
 	}
 	w.dead = map[id.Drive]bool{} // the drives are back, but their replicas are still inactive
-	if got = o.Status(t.Context()).Problems; len(got) != maxGroupLines+1 || !strings.Contains(got[maxGroupLines], "more metadata group problems") {
+	if got = o.Status(t.Context()).Trouble; len(got) != maxGroupLines+1 || !strings.Contains(got[maxGroupLines], "more metadata group problems") {
 		t.Errorf("%q", got)
 	}
 }
@@ -344,8 +344,8 @@ func TestCorruptionPreventsFullRedundancy(t *testing.T) {
 		_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 6)
 		k.stats = stats
 		s := o.Status(t.Context())
-		if s.Redundancy.Full || s.repaired != (stats.Queued == 0) || len(s.Problems) != 1 || !strings.Contains(s.Problems[0], "scrub --deep") {
-			t.Errorf("%+v: full %v, repaired %v, %q", stats, s.Redundancy.Full, s.repaired, s.Problems)
+		if s.Redundancy.Full || s.repaired != (stats.Queued == 0) || len(s.Trouble) != 1 || !strings.Contains(s.Trouble[0], "scrub --deep") {
+			t.Errorf("%+v: full %v, repaired %v, %q", stats, s.Redundancy.Full, s.repaired, s.Trouble)
 		}
 	}
 }

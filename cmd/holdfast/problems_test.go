@@ -45,7 +45,7 @@ func awaitProblem(t *testing.T, r *servertest.Server, code health.Code) (s opera
 		}
 		_, text, _ := runAdmin(t, "status")
 		_, metrics := r.Fetch(t, "https://"+r.Address+"/-/metrics")
-		return s.Health.Has(code, "") && strings.Contains(text, "["+string(code)+"]") && strings.Contains(metrics, `holdfast_problems{code="`+string(code))
+		return s.Problems.Has(code, "") && strings.Contains(text, "["+string(code)+"]") && strings.Contains(metrics, `holdfast_problems{code="`+string(code))
 	})
 	return s
 }
@@ -101,11 +101,11 @@ func TestMissingDriveIsOfflineAndNotCorrupt(t *testing.T) {
 	}
 	runAdmin(t, "scrub", "--wait")
 	s := awaitProblem(t, r, health.DriveOffline)
-	if s.Health.Has(health.MetadataCorrupt, "") || s.Redundancy.CorruptDrives > 0 || s.Nodes[0].Name != "only" {
+	if s.Problems.Has(health.MetadataCorrupt, "") || s.Redundancy.CorruptDrives > 0 || s.Nodes[0].Name != "only" {
 		t.Errorf("%+v", s)
 	}
-	if first := s.Health[0]; first.Code != health.DriveOffline || first.Subject.Drive == "" || s.Health[1].Cause != first.ID {
-		t.Errorf("the cause does not come first: %#v", s.Health)
+	if first := s.Problems[0]; first.Code != health.DriveOffline || first.Subject.Drive == "" || s.Problems[1].Cause != first.ID {
+		t.Errorf("the cause does not come first: %#v", s.Problems)
 	}
 	if code, _, _ := runAdmin(t, "status"); code != 1 {
 		t.Errorf("status exits with %d", code)
@@ -118,8 +118,8 @@ func TestDeliveryProblemsAreReportedEverywhere(t *testing.T) {
 	_, r := startWithObject(t)
 	user := r.CreateUser(t, "ann", servertest.PolicyDocument(`{"Effect": "Allow", "Action": "s3:*", "Resource": "*"}`))
 	r.SendRequest(t, user, "s3", "PUT", "/bucket/replica", "", "X-Holdfast-Replica", "e30=")
-	if s := awaitProblem(t, r, health.ReplicationRefused); s.Health[0].Subject.Bucket != "bucket" {
-		t.Errorf("%#v", s.Health)
+	if s := awaitProblem(t, r, health.ReplicationRefused); s.Problems[0].Subject.Bucket != "bucket" {
+		t.Errorf("%#v", s.Problems)
 	}
 
 	runAdminOK(t, "replication", "target", "add", "away", "--url", "https://"+servertest.ReserveAddress(t),

@@ -105,7 +105,7 @@ func (c *cluster) loseHalfAndRecover() {
 // marked as permanently lost.
 func (c *cluster) isRebuilt() bool {
 	s := c.status()
-	return c.isHealthy() || s != nil && s.Repair.LostData > 0 && len(s.Problems) == 1 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0 && c.allServing()
+	return c.isHealthy() || s != nil && s.Repair.LostData > 0 && len(s.Trouble) == 1 && s.Repair.Queued == 0 && s.Redundancy.LostDrives == 0 && c.allServing()
 }
 
 // lostKeys returns the keys of unreadable objects. If confirmID is the cluster ID, it also marks

@@ -35,7 +35,7 @@ func (c *cluster) describeProblems() string {
 		}
 	}
 	if s := c.status(); s != nil {
-		all = append(all, s.Problems...)
+		all = append(all, s.Trouble...)
 		for _, g := range s.Groups {
 			if len(g.Trouble) > 0 || g.Leader == "" {
 				all = append(all, fmt.Sprintf("group %d: %+v", g.Number, g))

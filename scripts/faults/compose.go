@@ -146,7 +146,7 @@ func (c *composeCluster) waitFullRedundancy(ctx context.Context) error {
 			return err
 		}
 		if !s.Redundancy.Full {
-			return fmt.Errorf("%d objects or parts are awaiting repair (problems: %v)", s.Redundancy.AwaitingRepair, s.Problems)
+			return fmt.Errorf("%d objects or parts are awaiting repair (problems: %v)", s.Redundancy.AwaitingRepair, s.Trouble)
 		}
 		return nil
 	})

@@ -268,7 +268,7 @@ func (m *member) describeProblems() string {
 	if err != nil {
 		return err.Error()
 	}
-	return fmt.Sprintf("%d queued for repair, problems: %v", s.Repair.Queued, s.Problems)
+	return fmt.Sprintf("%d queued for repair, problems: %v", s.Repair.Queued, s.Trouble)
 }
 
 // partitionNode drops traffic between m and the other nodes in the selected directions. Clients can
@@ -355,7 +355,7 @@ func (f *fleet) waitRebalanced(ctx context.Context, timeout, stableFor time.Dura
 		}
 		if sleep(ctx, 500*time.Millisecond) != nil {
 			if err == nil {
-				err = fmt.Errorf("cluster is not balanced (full redundancy: %v, problems: %v, status: %+v)", s.Redundancy.Full, s.Problems, s.Rebalance)
+				err = fmt.Errorf("cluster is not balanced (full redundancy: %v, problems: %v, status: %+v)", s.Redundancy.Full, s.Trouble, s.Rebalance)
 			}
 			return nil, fmt.Errorf("rebalancing did not finish within %s: %w", timeout, err)
 		}
@@ -413,7 +413,7 @@ func (f *fleet) waitDrivesRetired(ctx context.Context, m *member, timeout time.D
 		}
 		if sleep(ctx, 500*time.Millisecond) != nil {
 			if err == nil {
-				err = fmt.Errorf("cluster has not recovered (full redundancy: %v, problems: %v)", s.Redundancy.Full, s.Problems)
+				err = fmt.Errorf("cluster has not recovered (full redundancy: %v, problems: %v)", s.Redundancy.Full, s.Trouble)
 			}
 			return fmt.Errorf("the drives of %s were not retired and rebuilt within %s: %w", m.host.Name, timeout, err)
 		}

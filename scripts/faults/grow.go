@@ -270,7 +270,7 @@ func (t *growTest) awaitStatus(ctx context.Context, description string, conditio
 		case err != nil:
 			return nil, err
 		default:
-			return nil, fmt.Errorf("timed out waiting until %s (schemes: %+v, rebalance: %+v, redundancy: %+v, problems: %v)", description, s.Schemes, s.Rebalance, s.Redundancy, s.Problems)
+			return nil, fmt.Errorf("timed out waiting until %s (schemes: %+v, rebalance: %+v, redundancy: %+v, problems: %v)", description, s.Schemes, s.Rebalance, s.Redundancy, s.Trouble)
 		}
 		if err := errors.Join(t.fleet.checkCrashes(), sleep(ctx, 500*time.Millisecond)); err != nil {
 			return nil, err

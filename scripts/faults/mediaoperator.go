@@ -149,7 +149,7 @@ func (o *mediaOperator) statusProblem(ctx context.Context) string {
 		}
 	}
 	if inService < len(o.drives) {
-		return fmt.Sprintf("%d of %d drives are in service, problems: %v", inService, len(o.drives), status.Problems)
+		return fmt.Sprintf("%d of %d drives are in service, problems: %v", inService, len(o.drives), status.Trouble)
 	}
 	return ""
 }
