@@ -11,7 +11,8 @@ import (
 )
 
 // unknownDestinations is the entry of object.Info.Deliveries that stands for the destinations of a
-// version that was replicated before deliveries were tracked. Setting it to CURRENT removes it.
+// version that was replicated before deliveries were tracked. It is OUTDATED if the version had
+// reached all of them, and UNCONFIRMED otherwise. Setting it to CURRENT removes it.
 const unknownDestinations = ""
 
 // isUntracked reports whether an SSE-C version has replicas, but no record of their destinations.
@@ -28,15 +29,14 @@ func isReplicaUpdate(rule *replication.Rule, destination string, info *object.In
 	if !info.Sealed || event == eventExisting && (rule.ExistingObjects == replication.On || completed) {
 		return false
 	}
-	_, unknown := info.Deliveries[unknownDestinations]
-	return wasDelivered(info, destination) || unknown || isUntracked(info)
+	return wasDelivered(info, destination) || info.Deliveries[unknownDestinations] == metapb.Delivery_OUTDATED || isUntracked(info)
 }
 
 // resolveUnknownDestinations returns the deliveries to add to a version that was replicated before
 // deliveries were tracked. If the rule history does not reach back to the version, its destinations
 // stay unknown, and no rotation of it becomes COMPLETED.
 func (br *bucketRules) resolveUnknownDestinations(info *object.Info) map[string]metapb.Delivery {
-	_, unknown := info.Deliveries[unknownDestinations]
+	unknown := info.Deliveries[unknownDestinations] == metapb.Delivery_OUTDATED
 	if !unknown && !isUntracked(info) {
 		return nil
 	}
@@ -52,6 +52,21 @@ func (br *bucketRules) resolveUnknownDestinations(info *object.Info) map[string]
 		changes[name] = max(info.Deliveries[name], metapb.Delivery_OUTDATED)
 	}
 	return changes
+}
+
+// addDelivery adds the state of a destination to changes. If this is the first record of a version
+// that predates such records, it also adds every other destination that may have the version.
+func (br *bucketRules) addDelivery(changes map[string]metapb.Delivery, info *object.Info, destination string, state metapb.Delivery) {
+	if len(info.Deliveries)+len(changes) == 0 && br.predatesTracking(info) {
+		names := br.possibleDestinations(info)
+		if names == nil {
+			names = []string{unknownDestinations}
+		}
+		for _, name := range names {
+			changes[name] = metapb.Delivery_UNCONFIRMED
+		}
+	}
+	changes[destination] = state
 }
 
 // recordDeliveries stores changes to the deliveries of a version, and adds them to info.
@@ -74,11 +89,13 @@ func (p *Peer) tracksDelivery(info *object.Info, isHoldfast bool) bool {
 
 // announceTransfer records that a destination may have the version from now on. A transfer can create
 // the replica even if it fails, or if this node crashes.
-func (p *Peer) announceTransfer(ctx context.Context, destination string, isHoldfast bool, info *object.Info, version string) error {
+func (p *Peer) announceTransfer(ctx context.Context, rules *bucketRules, destination string, isHoldfast bool, info *object.Info, version string) error {
 	if _, known := info.Deliveries[destination]; known || !p.tracksDelivery(info, isHoldfast) {
 		return nil
 	}
-	return p.recordDeliveries(ctx, info, version, map[string]metapb.Delivery{destination: metapb.Delivery_UNCONFIRMED})
+	changes := map[string]metapb.Delivery{}
+	rules.addDelivery(changes, info, destination, metapb.Delivery_UNCONFIRMED)
+	return p.recordDeliveries(ctx, info, version, changes)
 }
 
 func wasDelivered(info *object.Info, destination string) bool {

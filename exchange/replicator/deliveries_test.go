@@ -15,6 +15,7 @@ import (
 
 	"holdfast/bucket/replication"
 	"holdfast/exchange/replicator"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
 	"holdfast/meta/documents"
 	"holdfast/object"
@@ -362,4 +363,40 @@ func TestDestinationIsRecordedBeforeTransfer(t *testing.T) {
 	})
 	a.putSSEC(t, "k", oldKey)
 	a.awaitStatus(t, "k", replication.Completed, "")
+}
+
+// Release 0.4.0 can leave a version that has replicas with any status, for example if only one of
+// two destinations rejected it.
+func TestUntrackedReplicasOfUnfinishedVersionAreConsidered(t *testing.T) {
+	slowtest.Integration(t)
+	for _, status := range []string{replication.Failed, replication.Pending} {
+		for began, reason := range map[time.Duration]string{-time.Hour: "no rule covers the replica at other/copy", 0: "did not record"} {
+			t.Run(status+" "+reason, func(t *testing.T) {
+				t.Parallel()
+				a, b := newFanOut(t, false)
+				a.putUntracked(t)
+				info, err := a.Engine.Stat(t.Context(), "bucket", "k", "")
+				must(t, err)
+				must(t, a.Engine.RecordReplicationStatus(t.Context(), "bucket", []object.UpdateRequest{{Key: "k", VersionID: info.VersionID, Replication: status}}))
+				a.forgetHistory(t, time.Now().Add(began))
+				a.setRules(t, rule("bucket", "Enabled", ""), rule("copy", "Disabled", ""))
+				a.RotateCustomerKey(t, "bucket", "k", oldKey, newKey)
+				a.awaitStatus(t, "k", "", reason)
+				b.requireOpens(t, "bucket", newKey)
+				b.requireOpens(t, "copy", oldKey)
+
+				// A version from after the upgrade has only the destinations that it was sent to. The time
+				// of a version is rounded down to a second.
+				waitFor(t, "the scanner notices the upgrade", func() bool {
+					scans, err := a.scanner.Scans(t.Context())
+					return err == nil && scans[0].History != nil && scans[0].History.Tracking && time.Since(scans[0].History.TrackingSince) > time.Second
+				})
+				a.putSSEC(t, "new", oldKey)
+				a.awaitStatus(t, "new", replication.Completed, "")
+				a.RotateCustomerKey(t, "bucket", "new", oldKey, newKey)
+				waitFor(t, "the rotation arrives", func() bool { return b.opens(t, "new", newKey) })
+				a.awaitStatus(t, "new", replication.Completed, "")
+			})
+		}
+	}
 }

@@ -116,14 +116,14 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		case isMetadataOnly(r, &info, event.Name):
 			err = p.replicateMetadata(ctx, r.Destination.BucketName(), isHoldfast, &info, event.Name)
 		default:
-			if err := p.announceTransfer(ctx, destination, isHoldfast, &info, version); err != nil {
+			if err := p.announceTransfer(ctx, &rules, destination, isHoldfast, &info, version); err != nil {
 				return deliveryUpdate(&info, version, deliveries), err
 			}
 			err = p.replicateVersion(ctx, r.Destination.BucketName(), isHoldfast, &info, version, event.Name)
 			p.recordReplicated(&info, event.Name, err)
 		}
 		if err == nil && p.tracksDelivery(&info, isHoldfast) && info.Deliveries[destination] != metapb.Delivery_CURRENT {
-			deliveries[destination] = metapb.Delivery_CURRENT
+			rules.addDelivery(deliveries, &info, destination, metapb.Delivery_CURRENT)
 		}
 		err = classifyFutureDateError(err, &info)
 		code := failureCode(err)

@@ -138,7 +138,9 @@ func (p *Peer) loadRules(ctx context.Context, bucket string) (bucketRules, error
 	p.mu.Lock()
 	known := p.rulesCache[bucket]
 	p.mu.Unlock()
-	if known.config != nil && known.bucket.Revision == b.Revision {
+	// The start of tracking changes the history, but not the revision.
+	outdated := known.history != nil && !known.history.Tracking && p.engine.TracksDeliveries()
+	if known.config != nil && known.bucket.Revision == b.Revision && !outdated {
 		return known, nil
 	}
 	config, err := replication.Parse(string(doc))

@@ -18,6 +18,10 @@ type RuleHistory struct {
 	// the bucket's first rules.
 	Since        time.Time `json:"since,omitzero"`
 	Destinations []string  `json:"destinations,omitempty"`
+	// Tracking is set once the cluster records deliveries. A version from before TrackingSince can have
+	// replicas without a record, whatever its status.
+	Tracking      bool      `json:"tracking,omitempty"`
+	TrackingSince time.Time `json:"tracking_since,omitzero"`
 }
 
 // history returns the rule history of the scan's bucket. Release 0.4.0 kept none, but began a scan
@@ -36,18 +40,36 @@ func (s *Scan) history() *RuleHistory {
 // previous scan is nil if the bucket has none.
 func (s *Scanner) nextHistory(ctx context.Context, bucket string, previous *Scan) (*RuleHistory, error) {
 	rules, err := s.currentRules(ctx, bucket)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case previous == nil && len(rules.config.Rules) == 0:
-		return &RuleHistory{}, nil
-	case previous != nil && rules.isActive():
-		h := previous.history()
-		if names := rules.destinationsWith(h); len(names) <= maxFormerDestinations {
-			return &RuleHistory{Since: h.Since, Destinations: names}, nil
-		}
 	}
-	return &RuleHistory{Since: s.cfg.Now().UTC().Add(ruleGracePeriod)}, nil
+	if previous == nil && !rules.isActive() { // nothing has been replicated yet
+		return &RuleHistory{Tracking: s.cfg.Store.TracksDeliveries()}, nil
+	}
+	var h RuleHistory
+	if previous != nil {
+		h = *previous.history()
+	}
+	if h.Destinations = rules.destinationsWith(&h); previous == nil || !rules.isActive() || len(h.Destinations) > maxFormerDestinations {
+		h.Since, h.Destinations = s.cfg.Now().UTC().Add(ruleGracePeriod), nil
+	}
+	return &h, nil
+}
+
+// noteTracking records in scan that the cluster has begun to record deliveries. It reports whether
+// scan has changed.
+func (s *Scanner) noteTracking(scan *Scan) bool {
+	h := scan.history()
+	if h.Tracking || !s.cfg.Store.TracksDeliveries() {
+		return false
+	}
+	scan.History, h.Tracking, h.TrackingSince = h, true, s.cfg.Now().UTC()
+	return true
+}
+
+// predatesTracking reports whether a version can be older than the records of deliveries.
+func (br *bucketRules) predatesTracking(info *object.Info) bool {
+	return br.history == nil || !br.history.Tracking || info.Modified.Before(br.history.TrackingSince)
 }
 
 // isActive reports whether an enabled rule has a target. Only such rules begin a scan when they are

@@ -253,14 +253,14 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metap
 	if err != nil {
 		return err
 	}
-	changed := !slices.Equal(scan.Targets, stores)
+	noted, changed := s.noteTracking(scan), !slices.Equal(scan.Targets, stores)
 	// Restart the scan, because it began before the bucket's rules were stored.
 	if changed && len(scan.Targets) > 0 && scan.After+scan.Version != "" {
 		scan.After, scan.Version, scan.Enqueued, scan.Bytes, scan.Ended, scan.Delivered = "", "", 0, 0, time.Time{}, time.Time{}
 	}
 	scan.Targets = stores
 	waiting, updated := scan.updateFromOutboxes(outboxes, s.cfg.Now().UTC())
-	if changed || updated {
+	if noted || changed || updated {
 		if err := s.save(ctx, scan); err != nil {
 			return err
 		}

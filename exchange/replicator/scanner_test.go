@@ -208,3 +208,5 @@ func TestScanStallsOnlyWithoutDeliveries(t *testing.T) {
 		}
 	})
 }
+
+func (*fakeStore) TracksDeliveries() bool { return true }

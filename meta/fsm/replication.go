@@ -124,7 +124,7 @@ func markReplicasOutdated(m *metapb.Manifest, status *string, tracked bool) {
 	if m.Replication == replicationReplica || m.Envelope.Method != 0 {
 		return
 	}
-	if tracked && (m.Replication == replicationCompleted || len(m.Stores) > 0) && len(m.Deliveries) == 0 {
+	if tracked && m.Replication == replicationCompleted && len(m.Deliveries) == 0 {
 		setDelivery(m, unknownDestinations, metapb.Delivery_OUTDATED)
 	}
 	for name, state := range m.Deliveries {
