@@ -66,6 +66,8 @@ type LostPage struct {
 	Lost    []LostVersion
 	Scanned int         // number of versions checked
 	Next    *LostCursor // nil at the end of the scan
+	// Incomplete is set if Lost may lack versions with corrupt shards.
+	Incomplete bool
 }
 
 // DriveStatusFunc reports whether a drive is online, and whether it may come back online later.
@@ -73,7 +75,7 @@ type DriveStatusFunc func(d id.Drive) (online, mayReturn bool)
 
 // UnreadableFunc returns the data of a group that is known to have too few intact shards, with the
 // number of shards that remain. The keys are data IDs as text.
-type UnreadableFunc func(ctx context.Context, group uint32) (map[string]int, error)
+type UnreadableFunc func(ctx context.Context, group uint32) (shards map[string]int, incomplete bool)
 
 // FindLostVersions scans one page of versions and returns the unreadable ones. If bucket is empty,
 // the scan covers all buckets.
@@ -121,13 +123,11 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 	if err != nil {
 		return nil, err
 	}
+	page := &LostPage{Scanned: len(a.Entries)}
 	var corrupt map[string]int
 	if len(a.Entries) > 0 {
-		if corrupt, err = unreadable(ctx, pos.Group); err != nil {
-			return nil, err
-		}
+		corrupt, page.Incomplete = unreadable(ctx, pos.Group)
 	}
-	page := &LostPage{Scanned: len(a.Entries)}
 	for _, en := range a.Entries {
 		v := newVersionEntry(en)
 		if v.DeleteMarker || v.Away {

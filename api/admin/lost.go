@@ -25,6 +25,8 @@ type LostPage struct {
 	Versions []object.LostVersion `json:"versions"`
 	Scanned  int                  `json:"looked"`
 	After    string               `json:"after,omitempty"`
+	// Incomplete is set if a node did not report the corrupt shards that it has found.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // LostScan is the request of ListLost.
@@ -61,7 +63,7 @@ func scanLost(ctx context.Context, c *call, r LostMarking) (*LostPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned}
+	page := &LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned, Incomplete: found.Incomplete}
 	if found.Next != nil {
 		raw, err := json.Marshal(found.Next)
 		if err != nil {

@@ -34,8 +34,8 @@ become "retired", and they count as missing when you remove other drives. To dro
 pass the cluster ID to --mark-lost. The objects remain in listings and keep their locks, but their
 data cannot be recovered even if the drives come back.
 
-Exit status: 0 if all versions are readable; 1 otherwise. With --mark-lost: 0 if all unreadable
-versions were marked as lost; 1 if some are "away" or "corrupt".`,
+Exit status: 0 if all versions are readable; 1 otherwise, or if a live node did not respond. With
+--mark-lost: 0 if all unreadable versions were marked as lost; 1 if some are "away" or "corrupt".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 	}
@@ -51,7 +51,11 @@ versions were marked as lost; 1 if some are "away" or "corrupt".`,
 		if err := s.Print(all, func() { printLostVersions(s, all) }); err != nil {
 			return err
 		}
-		return summarizeLostVersions(s, all.Versions, cluster != "")
+		err = summarizeLostVersions(s, all.Versions, cluster != "")
+		if all.Incomplete && cluster == "" {
+			err = errors.Join(err, errors.New("a node did not respond, so versions with corrupt shards may be missing; run the command again"))
+		}
+		return err
 	})
 }
 
@@ -92,7 +96,7 @@ func fetchLostVersions(ctx context.Context, s *session.Session, bucket, clusterI
 			return nil, err
 		}
 		all.Versions, all.Scanned, all.After = append(all.Versions, page.Versions...), all.Scanned+page.Scanned, page.After
-		if all.After == "" {
+		if all.Incomplete = all.Incomplete || page.Incomplete; all.After == "" {
 			return all, nil
 		}
 		line.Show(fmt.Sprintf("%s scanned, %d unreadable", display.Plural(int64(all.Scanned), "version"), len(all.Versions)))

@@ -2,6 +2,8 @@ package lifecycle
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"time"
 )
 
@@ -25,6 +27,8 @@ type cursor struct {
 	ID      []byte `json:"id,omitempty"` // bucket ID, which changes if the bucket is recreated
 	Phase   phase  `json:"phase,omitempty"`
 	Key     string `json:"key,omitempty"` // last key whose versions or uploads were all processed
+	// Skipped is the last error that made the scan skip a bucket or an object.
+	Skipped string `json:"skipped,omitempty"`
 }
 
 // intervalIndex returns the number of whole intervals between the Unix epoch and t.
@@ -45,6 +49,9 @@ func (g *groupScan) loadCursor(ctx context.Context) error {
 	if at.Phase == phaseVersions || at.Phase == phaseUploads || at.Phase == phaseDone {
 		g.cursor = at
 	}
+	if at.Skipped != "" {
+		g.skipped = errors.New(at.Skipped)
+	}
 	g.resumed, g.savedAt = err == nil, g.cfg.Now()
 	return err
 }
@@ -57,7 +64,11 @@ func (g *groupScan) saveCursor(ctx context.Context) error {
 		return nil
 	}
 	g.savedAt = now // also rate-limits attempts while the system group is unavailable
-	if !g.position.Save(ctx, g.cursor) {
+	at := g.cursor
+	if g.skipped != nil {
+		at.Skipped = fmt.Sprintf("%.500v", g.skipped)
+	}
+	if !g.position.Save(ctx, at) {
 		return errNotLeader
 	}
 	return ctx.Err()

@@ -52,8 +52,13 @@ func TestFailingBucketIsReportedUntilScanSucceeds(t *testing.T) {
 				t.Fatal(err)
 			}
 			runner := jobs.New(jobstest.Leader(func(uint32) bool { return true }), r.cfg.Logger)
+			before, restart := context.WithTimeout(t.Context(), 10*time.Minute)
+			defer restart()
+			runner.Run(before, r.Job())
+			// The failure must survive a restart or a change of the leader.
+			runner = jobs.New(jobstest.Leader(func(uint32) bool { return true }), r.cfg.Logger)
 			go runner.Run(t.Context(), r.Job())
-			time.Sleep(30 * time.Minute)
+			time.Sleep(20 * time.Minute)
 			if s := runner.Statuses()[0]; s.State != jobs.Failing || !strings.HasPrefix(s.LastError, "bucket b: ") || r.Stats().Walks != 1 {
 				t.Errorf("with the fault: %+v, %+v", s, r.Stats())
 			}

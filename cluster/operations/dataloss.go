@@ -41,15 +41,14 @@ func (o *Operator) requireConfirmation(clusterID string) removalCheck {
 
 // UnreadableData returns the data of a group that a scrub or repair on any live node found to be
 // unreadable, with the number of shards that remain. Nodes before release 0.5.0 do not report it.
-func (o *Operator) UnreadableData(ctx context.Context, group uint32) (map[string]int, error) {
-	all := o.localUnreadable(group)
+// The result is incomplete if a live storage node did not respond.
+func (o *Operator) UnreadableData(ctx context.Context, group uint32) (all map[string]int, incomplete bool) {
+	all = o.localUnreadable(group)
 	for _, r := range callNodes[map[string]int](ctx, o, o.otherLiveNodes(), methodLost, group, nil) {
-		if r.Err != nil && r.Peer.Storage && !kind.Is(r.Err, kind.NotImplemented) {
-			return nil, kind.Wrap(kind.Unavailable, r.Err, "cannot ask node %s for corrupt data; try again", displayName(r.Peer))
-		}
+		incomplete = incomplete || r.Err != nil && r.Peer.Storage && !kind.Is(r.Err, kind.NotImplemented)
 		maps.Copy(all, r.Value)
 	}
-	return all, nil
+	return all, incomplete
 }
 
 func (o *Operator) localUnreadable(group uint32) map[string]int {

@@ -293,11 +293,11 @@ func TestUnreadableDataIsCollectedFromAllLiveNodes(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	v.workers[2].unreadable = map[string]int{id.Data{7}.String(): 1}
 	front := v.operators[3]
-	if got, err := front.UnreadableData(t.Context(), 1); err != nil || !maps.Equal(got, v.workers[2].unreadable) {
-		t.Errorf("got %v, %v", got, err)
+	if got, incomplete := front.UnreadableData(t.Context(), 1); incomplete || !maps.Equal(got, v.workers[2].unreadable) {
+		t.Errorf("got %v, %v", got, incomplete)
 	}
-	v.hosts[2].Stop()
-	if _, err := front.UnreadableData(t.Context(), 1); err == nil {
-		t.Error("the result looks complete although a live node did not respond")
+	v.hosts[1].Stop()
+	if got, incomplete := front.UnreadableData(t.Context(), 1); !incomplete || len(got) != 1 {
+		t.Errorf("without an answer from a live node: %v, incomplete %v", got, incomplete)
 	}
 }

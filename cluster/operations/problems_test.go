@@ -215,6 +215,14 @@ func TestThreeLiveNodesExportTheProblems(t *testing.T) {
 	exporting := func(nodes []*Operator) []*Operator {
 		return slices.DeleteFunc(slices.Clone(nodes), func(o *Operator) bool { return !strings.Contains(scrape(t, o), "holdfast_problems{") })
 	}
+	if got := exporting(v.operators[3:]); len(got) != 2 {
+		t.Errorf("behind three nodes with another version, %d nodes export the problems", len(got))
+	}
+	v.editView = func(view *cluster.View) {
+		for i := range view.Nodes {
+			view.Nodes[i].Program.Version = "test"
+		}
+	}
 	if got := exporting(v.operators); len(got) != maxProblemReporters {
 		t.Errorf("%d nodes export the problems", len(got))
 	}

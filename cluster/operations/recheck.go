@@ -39,7 +39,10 @@ const maxProblemReporters = 3
 
 // ProblemsForMetrics returns the cluster's problems, or nil if other nodes report them.
 func (o *Operator) ProblemsForMetrics() health.List {
-	before := slices.DeleteFunc(o.otherLiveNodes(), func(n *cluster.NodeView) bool { return bytes.Compare(n.ID[:], o.cfg.Node[:]) > 0 })
+	// Other nodes count only if they can report, and if they are likely to be monitored.
+	before := slices.DeleteFunc(o.otherLiveNodes(), func(n *cluster.NodeView) bool {
+		return !n.Storage || n.Program.Version != o.cfg.Version || bytes.Compare(n.ID[:], o.cfg.Node[:]) > 0
+	})
 	if len(before) >= maxProblemReporters {
 		return nil
 	}

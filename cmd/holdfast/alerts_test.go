@@ -120,6 +120,9 @@ func TestAlertsFire(t *testing.T) {
 				series[nodeSeries("holdfast_group_leader{group=1}", node)] = "0x%d"
 			}
 		}
+		if name == "ProblemsUnknown" {
+			maps.DeleteFunc(series, func(s, _ string) bool { return strings.HasPrefix(s, "holdfast_problems") })
+		}
 		test(name, series, 1)
 	}
 	if out, err := exec.CommandContext(t.Context(), "promtool", append([]string{"test", "rules"}, files...)...).CombinedOutput(); err != nil {

@@ -3,7 +3,7 @@
 groups:
   - name: holdfast
     rules:
-      # The first three rules cover the problems that holdfast admin status lists. The others need a
+      # The first four rules cover the problems that holdfast admin status lists. The others need a
       # history, or must work while the nodes cannot report problems.
       - alert: HoldfastCriticalProblem
         expr: max by (code) (holdfast_problems{job="holdfast",severity="critical"}) > 0
@@ -28,6 +28,14 @@ groups:
         annotations:
           summary: "some data has had reduced redundancy for an hour"
           action: "Run holdfast admin repair status to see what is being rebuilt and what is blocking the repair."
+
+      - alert: HoldfastProblemsUnknown
+        expr: absent(holdfast_problems{job="holdfast"})
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "no node reports the cluster's problems"
+          action: "Check that all storage nodes are scraped, ready, and run release 0.5.0 or later."
 
       - alert: HoldfastNodeDown
         expr: up{job="holdfast"} == 0

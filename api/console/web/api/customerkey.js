@@ -39,7 +39,7 @@ export const generateKey = (name) => add(name, crypto.getRandomValues(new Uint8A
 
 /**
  * Reads a key from a file: 32 bytes, their base64 or hex, or the output of "holdfast key new". The
- * rules match parseKeyFile in cmd/holdfast/keyfile.go, and both are tested against one table.
+ * rules match parseKeyFile in cli/local/customerkey.go, and both are tested against one table.
  * @param {File} file
  */
 export async function loadKey(file) {
