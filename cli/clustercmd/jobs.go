@@ -3,6 +3,8 @@ package clustercmd
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,7 @@ import (
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/jobs"
+	"holdfast/cluster/operations"
 )
 
 func newJobsCmd(cli *session.CLI) *cobra.Command {
@@ -28,7 +31,12 @@ respond. "holdfast admin status" lists a job that is failing or stalled as a pro
 		case st.Jobs == nil:
 			return errors.New("the node runs a release before 0.5.0, which does not report its jobs; set --endpoint to an upgraded node")
 		}
-		return s.Print(st.Jobs, func() { printJobs(s.Out, st.Jobs) })
+		return s.Print(st.Jobs, func() {
+			printJobs(s.Out, st.Jobs)
+			if len(unresponsiveNodes(&st)) > 0 || slices.ContainsFunc(st.Groups, func(g operations.GroupStatus) bool { return g.Leader == "" }) {
+				fmt.Fprintln(s.Out, "\nSome nodes or metadata groups do not respond, so their jobs are missing here and may not be running. See \"holdfast admin status\".")
+			}
+		})
 	})
 }
 

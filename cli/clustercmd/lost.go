@@ -27,7 +27,8 @@ func newLostCmd(cli *session.CLI) *cobra.Command {
 		Long: `Scans all object versions and lists those with too few shards on reachable drives. The state "away"
 means that the required shards are on drives that may come back online. The state "lost" means that
 they were on drives that have been removed. The state "corrupt" means that a scrub or a repair has
-found too few intact shards. The command reads no shards itself, so run a scrub first to find all.
+found too few intact shards on reachable drives. The command reads no shards itself, so run a scrub
+first to find all such versions. This requires release 0.5.0 on all nodes.
 
 The metadata of lost objects still references the removed drives. As a result, those drives never
 become "retired", and they count as missing when you remove other drives. To drop the references,

@@ -183,7 +183,7 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 		findings += fmt.Sprintf(" (%s with silent corruption)", display.Count(status.SilentlyCorrupt))
 	}
 	if status.Unrecoverable > 0 {
-		findings += "; " + display.Plural(status.Unrecoverable, "object") + " beyond repair"
+		findings += "; " + display.Plural(status.Unrecoverable, "object") + " found beyond repair by this scrub"
 	}
 	if status.Undecided > 0 {
 		findings += "; " + display.Plural(status.Undecided, "object") + " with inconsistent shards"

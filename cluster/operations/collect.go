@@ -296,6 +296,7 @@ func (o *Operator) repairStatus(cs *clusterState, reports []nodeReport) RepairSt
 		r := &reports[i].Repair
 		s.Queued += r.Queued
 		s.LostData += r.LostData
+		s.UnavailableData += r.UnavailableData
 		s.DisputedData += r.DisputedData
 		s.Rebuilt += r.Rebuilt
 		s.Failed += r.Failed

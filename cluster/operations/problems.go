@@ -85,8 +85,12 @@ func (cs *clusterState) addAvailabilityProblem(l *health.List, t Tolerance) {
 // addObjectProblems adds the problems that repair, scrub and rebalancing have found.
 func (s *Status) addObjectProblems(l *health.List) {
 	if n := s.Repair.LostData; n > 0 {
-		l.Add(health.ObjectsLost, wholeCluster(), "`holdfast admin lost` lists them. Bring their drives back, or restore or delete them",
+		l.Add(health.ObjectsLost, wholeCluster(), "`holdfast admin lost` lists them. If drives are missing, bring them back; otherwise restore or delete the objects",
 			"%d objects or parts cannot be read, because too few of their shards are left", n)
+	}
+	if n := s.Repair.UnavailableData; n > 0 {
+		l.Add(health.DataUnavailable, wholeCluster(), "Bring the missing drives back. `holdfast admin lost` lists the objects",
+			"%d objects or parts cannot be read, because some of their shards are offline and others are missing or corrupt", n)
 	}
 	if n := s.Scrub.DamagedObjects; n > 0 {
 		l.Add(health.ObjectsCorrupt, wholeCluster(), "Restore or delete them, and run `holdfast admin scrub --deep` again",

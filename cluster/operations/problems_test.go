@@ -239,6 +239,14 @@ func TestStatusOfOlderReleaseGetsProblemList(t *testing.T) {
 	}
 }
 
+func TestDataThatNeedsOfflineDriveIsCritical(t *testing.T) {
+	v := newRPCCluster(t, 3)
+	v.workers[1].stats.Unavailable = 1
+	if s := v.operators[0].Status(t.Context()); !s.Problems.Has(health.DataUnavailable, "") {
+		t.Errorf("%v", s.Problems)
+	}
+}
+
 func TestUpgradeWarnsOnlyIfWritesNeedEveryNode(t *testing.T) {
 	v := newRPCCluster(t, 3)
 	upgrading(release.SchemeChanges)(v)

@@ -100,6 +100,7 @@ func (o *Operator) Progress() Progress {
 		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses && len(p.Corrupt) == 0
 		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
 		p.Repair.RebuiltBytes, p.Repair.LeftBytes, p.Repair.BytesPerSecond = st.RebuiltBytes, st.QueuedBytes, st.BytesPerSecond
+		p.Repair.UnavailableData = st.Unavailable
 		p.Scrub = o.localScrubStatus(st)
 	}
 	if o.cfg.Rebalance == nil {

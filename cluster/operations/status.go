@@ -178,16 +178,18 @@ type RepairStatus struct {
 	Queued         int64 `json:"queued"` // objects or parts waiting for repair
 	// LostData is the number of objects or parts that have too few shards left to be rebuilt. It
 	// includes both queued and abandoned repairs.
-	LostData     int64          `json:"lost_data,omitempty"`
-	DisputedData int64          `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
-	Rebuilt      int64          `json:"rebuilt_shards"`
-	Failed       int64          `json:"failed_rebuilds"` // failed rebuilds are retried later
-	Garbage      int64          `json:"garbage_data"`    // deleted data whose shards still exist
-	Reclaimed    int64          `json:"reclaimed_data"`
-	Orphans      int64          `json:"orphan_shards"`
-	AfterSeconds int64          `json:"repair_after_seconds"`
-	Waiting      []OfflineDrive `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
-	Lost         []LostDrive    `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
+	LostData int64 `json:"lost_data,omitempty"`
+	// UnavailableData is the number of queued objects or parts that have bad shards, and too few others on online drives.
+	UnavailableData int64          `json:"unavailable_data,omitempty"`
+	DisputedData    int64          `json:"disputed_data,omitempty"` // queued objects or parts whose shards are inconsistent
+	Rebuilt         int64          `json:"rebuilt_shards"`
+	Failed          int64          `json:"failed_rebuilds"` // failed rebuilds are retried later
+	Garbage         int64          `json:"garbage_data"`    // deleted data whose shards still exist
+	Reclaimed       int64          `json:"reclaimed_data"`
+	Orphans         int64          `json:"orphan_shards"`
+	AfterSeconds    int64          `json:"repair_after_seconds"`
+	Waiting         []OfflineDrive `json:"waiting,omitempty"` // unreachable drives not yet marked as lost
+	Lost            []LostDrive    `json:"lost,omitempty"`    // drives whose data is being rebuilt elsewhere
 
 	RebuiltBytes   int64 `json:"rebuilt_bytes"`
 	LeftBytes      int64 `json:"left_bytes"` // estimated size of the shards that are still to be rebuilt

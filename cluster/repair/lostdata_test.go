@@ -7,6 +7,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
+	"holdfast/node"
 	"holdfast/proto/metapb"
 )
 
@@ -40,4 +41,34 @@ func TestAbandonedDriveIsRebuiltWithoutDelay(t *testing.T) {
 	if w.driveState(abandoned) != metapb.Drive_GONE || w.driveState(offline) != metapb.Drive_ACTIVE || len(g.to) != 1 {
 		t.Errorf("abandoned drive %v, offline drive %v, %d moves", w.driveState(abandoned), w.driveState(offline), len(g.to))
 	}
+}
+
+// Shards on an offline drive may be intact, but they do not make the data readable now.
+func TestCorruptDataStaysReportedWhileDriveIsOffline(t *testing.T) {
+	w := newTestEnv(t, 6)
+	for _, d := range w.drives[:3] {
+		for _, s := range w.shards(d) {
+			must(t, d.Delete(t.Context(), []node.Shard{s}))
+		}
+	}
+	w.repair.scrub(t.Context(), false)
+	check := func(when string, lost, unavailable int64) {
+		t.Helper()
+		w.repair.runIteration(t.Context())
+		listed := 0
+		for g := uint32(1); g <= w.meta.Groups(); g++ {
+			listed += len(w.repair.Unreadable(g))
+		}
+		if s := w.repair.Stats(); s.Lost != lost || s.Unavailable != unavailable || int64(listed) != lost+unavailable {
+			t.Errorf("%s: lost %d, unavailable %d, listed %d; want %d and %d", when, s.Lost, s.Unavailable, listed, lost, unavailable)
+		}
+	}
+	check("all drives online", shardedObjects, 0)
+	for _, d := range w.drives[:2] {
+		d.SetOffline(true)
+		w.layout.updateDrive(d.Status().ID, setOffline)
+	}
+	check("two drives offline", 0, shardedObjects)
+	w.repair.scrub(t.Context(), false)
+	check("after another scrub", 0, shardedObjects)
 }

@@ -46,7 +46,7 @@ type postponement struct {
 	failures int
 	pass     int    // last pass that visited the entry
 	mark     uint64 // queue mark at the last attempt
-	reason   error  // errDataLost, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
+	reason   error  // errDataLost, errDataUnavailable, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
 }
 
 type overflow struct {
@@ -87,8 +87,10 @@ func (r *Repairer) refreshQueues() {
 	if slices.Equal(writable, r.writableDrives) {
 		return
 	}
+	if slices.ContainsFunc(writable, func(d id.Drive) bool { return !slices.Contains(r.writableDrives, d) }) {
+		clear(r.unreadable) // the drive may have brought shards back; otherwise the repair finds the data again
+	}
 	r.writableDrives = writable
-	clear(r.unreadable) // a drive may have brought shards back; otherwise the repair finds the data again
 	for _, q := range r.queues {
 		q.notBefore = time.Time{}
 		for data, p := range q.postponed {

@@ -147,6 +147,7 @@ const (
 type Stats struct {
 	Queued        int64        // data IDs queued or waiting for a drive at the last poll; estimated for long queues
 	Lost          int64        // data IDs with too few shards left; unlike Queued, this includes abandoned data
+	Unavailable   int64        // queued data IDs that are unreadable until an offline drive returns
 	Disputed      int64        // queued data IDs whose shards are inconsistent
 	Garbage       int64        // data IDs on the garbage lists at the last poll
 	Rebuilt       int64        // shards rebuilt
@@ -297,6 +298,7 @@ func (r *Repairer) Stats() Stats {
 	s.Objects.Damaged = max(s.Objects.Damaged, r.scrubber.unresolved.Damaged)
 	for _, q := range r.queues {
 		s.Lost += max(q.overflow.lost, q.prevOverflow.lost) + q.countPostponed(errDataLost) + max(q.abandoned, q.prevAbandoned)
+		s.Unavailable += q.countPostponed(errDataUnavailable)
 		s.Disputed += q.countPostponed(erasure.ErrInconsistentShards)
 	}
 	return s

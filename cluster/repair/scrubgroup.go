@@ -149,7 +149,8 @@ func (r *scrubber) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 	if rec == nil { // deleted in the meantime
 		return true, true
 	}
-	readable := r.repairer.checkReadable(ctx, ref, found.bad)
+	// The repair decides on data that depends on an offline drive.
+	readable := len(found.unreachable) > 0 && len(found.bad) <= ref.Layout.M || r.repairer.checkReadable(ctx, ref, found.bad)
 	r.updateStats(func(s *Stats) {
 		if !readable {
 			s.Unrecoverable++

@@ -12,7 +12,7 @@ import (
 // unreadableData describes data that had too few intact shards when this node last read them. Its
 // data record does not show this, because it still lists the drives of the corrupt shards.
 type unreadableData struct {
-	shards int // intact, or on a drive that may return
+	shards int // the number that remained
 	at     time.Time
 }
 

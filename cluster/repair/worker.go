@@ -86,7 +86,7 @@ func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, in
 	switch {
 	case ctx.Err() != nil:
 		return false
-	case err == errDataLost, err == errNoTargetDrive, err == errAwaitingVerification:
+	case err == errDataLost, err == errDataUnavailable, err == errNoTargetDrive, err == errAwaitingVerification:
 		r.postpone(rec, err)
 		return false
 	case errors.Is(err, erasure.ErrInconsistentShards):
@@ -109,6 +109,10 @@ func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, in
 
 // errDataLost indicates that too few shards remain, and that no offline drive can supply more.
 var errDataLost = errors.New("repair: data is lost")
+
+// errDataUnavailable indicates that the data has bad shards, and that the others suffice only with
+// those on an offline drive.
+var errDataUnavailable = errors.New("repair: too few intact shards are online")
 
 // errNoTargetDrive indicates that no drive can receive the missing shards. All other shards are
 // intact.
@@ -186,6 +190,9 @@ func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (inta
 	}
 	if !r.checkReadable(ctx, ref, found.bad) {
 		return false, errDataLost
+	}
+	if len(found.bad) > 0 && len(found.unreachable) > 0 && !r.checkReadable(ctx, ref, slices.Concat(found.bad, found.unreachable)) {
+		return false, errDataUnavailable
 	}
 	if r.outvotedByUnverified(ref.Data, found.inconsistent) {
 		return false, fmt.Errorf("repair: rebuilt shards of %s are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrInconsistentShards)
