@@ -1,6 +1,7 @@
 package server
 
 import (
+	"crypto/rand"
 	"crypto/x509"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/health"
+	"holdfast/internal/secret"
 )
 
 // Only the node with the wrong clock reports the problem.
@@ -50,6 +52,35 @@ func TestExpiringCertificateIsReported(t *testing.T) {
 		leaf := &x509.Certificate{NotBefore: began, NotAfter: began.Add(c.life)}
 		if got := certificateProblems(leaf, "a.crt", began.Add(c.age)); (len(got) == 0) != (c.want == "") || len(got) > 0 && got[0].Code != c.code || !strings.Contains(fmt.Sprint(got), c.want) {
 			t.Errorf("%v of %v: %q, want %q", c.age, c.life, got, c.want)
+		}
+	}
+}
+
+func TestRootDigestIdentifiesCredentialsWithinCluster(t *testing.T) {
+	newKey := func() secret.Cluster {
+		key, err := secret.Generate(rand.Reader)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return key
+	}
+	digest := func(key secret.Cluster, user, password string) string {
+		root, err := secret.NewRoot(user, password)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return (&server{cfg: config{Config: Config{Root: root}, root: key}}).rootDigest()
+	}
+	key := newKey()
+	want := digest(key, "admin", "password-1")
+	if got := digest(key, "admin", "password-1"); got != want || got == "" {
+		t.Errorf("equal credentials have the digests %q and %q", got, want)
+	}
+	for what, got := range map[string]string{
+		"user": digest(key, "other", "password-1"), "password": digest(key, "admin", "password-2"), "cluster": digest(newKey(), "admin", "password-1"),
+	} {
+		if got == want {
+			t.Errorf("the digest does not depend on the %s", what)
 		}
 	}
 }

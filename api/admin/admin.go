@@ -43,8 +43,8 @@ const (
 	callTimeout = time.Minute
 )
 
-// Operator executes the cluster operations. It is implemented by *operations.Operator. Each part is
-// declared next to the endpoints that call it.
+// Operator executes the cluster operations. It is implemented by *operations.Operator. The embedded
+// interfaces are declared next to the endpoints that use them.
 type Operator interface {
 	StatusOperator
 	LayoutOperator

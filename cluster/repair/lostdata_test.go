@@ -72,3 +72,21 @@ func TestCorruptDataStaysReportedWhileDriveIsOffline(t *testing.T) {
 	w.repair.scrub(t.Context(), false)
 	check("after another scrub", 0, shardedObjects)
 }
+
+// The entries of deleted data remain for a day, and must not keep new findings out.
+func TestUnreadableDataIsRecordedAfterMassLoss(t *testing.T) {
+	w := newTestEnv(t, 6)
+	for i := range maxPostponed {
+		w.repair.unreadable[id.Data{0xFF, byte(i), byte(i >> 8), byte(i >> 16)}] = unreadableData{}
+	}
+	ref := w.refs()[0]
+	for _, d := range w.drives[:3] {
+		must(t, d.Delete(t.Context(), w.shards(d)))
+	}
+	if w.repair.checkReadable(t.Context(), ref, []int{0, 1, 2, 3, 4, 5}) {
+		t.Fatal("three of six shards count as enough")
+	}
+	if _, found := w.repair.Unreadable(ref.Data.Group())[ref.Data.String()]; !found || len(w.repair.unreadable) > maxPostponed {
+		t.Errorf("recorded %v, %d entries", found, len(w.repair.unreadable))
+	}
+}

@@ -12,7 +12,7 @@ import (
 // unreadableData describes data that had too few intact shards when this node last read them. Its
 // data record does not show this, because it still lists the drives of the corrupt shards.
 type unreadableData struct {
-	shards int // the number that remained
+	shards int // number of usable shards
 	at     time.Time
 }
 
@@ -30,10 +30,18 @@ func (r *Repairer) checkReadable(ctx context.Context, ref fanout.Ref, bad []int)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.unreadable, ref.Data)
-	if shards < ref.Layout.K && len(r.unreadable) < maxPostponed {
-		r.unreadable[ref.Data] = unreadableData{shards, r.cfg.Now()}
+	if shards >= ref.Layout.K {
+		return true
 	}
-	return shards >= ref.Layout.K
+	// Make room by dropping an arbitrary entry, because the map may be full of deleted data.
+	for data := range r.unreadable {
+		if len(r.unreadable) < maxPostponed {
+			break
+		}
+		delete(r.unreadable, data)
+	}
+	r.unreadable[ref.Data] = unreadableData{shards, r.cfg.Now()}
+	return false
 }
 
 func (r *Repairer) pruneUnreadable() {

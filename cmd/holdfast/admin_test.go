@@ -20,6 +20,7 @@ import (
 
 	"holdfast/api/admin"
 	"holdfast/cli/clustercmd"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
@@ -230,6 +231,19 @@ func TestStatusTextAndJSONOutput(t *testing.T) {
 }
 
 // TestListDrivesAndNodes checks "drive list" and "node list", and that an unknown subcommand fails.
+func TestJobsMentionsMissingNodes(t *testing.T) {
+	for _, responded := range []bool{true, false} {
+		startFakeAdminServer(t, &fakeCluster{status: func(int) *operations.Status {
+			s := clitest.HealthyStatus()
+			s.Jobs, s.Nodes[0].Responded = []jobs.Status{{Name: "scrub", State: jobs.Idle}}, responded
+			return s
+		}})
+		if code, out, errs := runAdmin(t, "jobs"); code != 0 || !strings.Contains(out, "scrub") || strings.Contains(out, "do not respond") == responded {
+			t.Errorf("all nodes responded: %v; exit %d\n%s%s", responded, code, out, errs)
+		}
+	}
+}
+
 func TestListDrivesAndNodes(t *testing.T) {
 	startFakeAdminServer(t, &fakeCluster{})
 	for what, n := range map[string]int{"drive": 8, "node": 5} {

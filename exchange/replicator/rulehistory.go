@@ -36,8 +36,8 @@ func (s *Scan) history() *RuleHistory {
 	return &RuleHistory{Since: s.Began.Add(ruleGracePeriod)}
 }
 
-// nextHistory returns the rule history of a bucket whose rules are about to be replaced. The
-// previous scan is nil if the bucket has none.
+// nextHistory returns the rule history of a bucket whose rules are about to be replaced. previous is
+// the bucket's last scan, or nil if there is none.
 func (s *Scanner) nextHistory(ctx context.Context, bucket string, previous *Scan) (*RuleHistory, error) {
 	rules, err := s.currentRules(ctx, bucket)
 	if err != nil {
