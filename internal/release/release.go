@@ -124,6 +124,9 @@ const (
 	// Deliveries is the level at which an SSE-C version records the destinations that it was replicated
 	// to, and at which its key name can change without a new envelope.
 	Deliveries Level = 5
+	// UnmarkedRepairs is the level at which data that only lacks a drive is queued for repair without
+	// a mark, so that the entry can be dropped if the drive returns.
+	UnmarkedRepairs Level = 5
 )
 
 // The range of levels that this program supports.

@@ -288,7 +288,13 @@ func (a *applier) queueRepair(c *metapb.QueueRepair) (*metapb.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !wanted {
+		queued := false
+		if wanted && c.IfAbsent {
+			if queued, err = hasRecord(a.s, repairKey(dataID), "repair queue"); err != nil {
+				return nil, err
+			}
+		}
+		if !wanted || queued {
 			continue
 		}
 		if err := a.s.Set(repairKey(dataID), mark); err != nil {

@@ -159,7 +159,7 @@ func (m *model) apply(cmd *metapb.Command) kind.Kind {
 		}
 	case *metapb.Command_QueueRepair:
 		for _, d := range op.QueueRepair.DataIds {
-			if m.data[string(d)] != nil {
+			if _, queued := m.queue[string(d)]; m.data[string(d)] != nil && (!queued || !op.QueueRepair.IfAbsent) {
 				m.queue[string(d)] = 0
 				if op.QueueRepair.Numbered {
 					m.queue[string(d)] = m.index

@@ -387,7 +387,7 @@ func (ma *machine) repair(t *rapid.T) {
 	d := []byte(rapid.SampledFrom(ids).Draw(t, "data"))
 	switch rapid.IntRange(0, 2).Draw(t, "step") {
 	case 0:
-		ma.run(t, "", &metapb.QueueRepair{DataIds: [][]byte{d}, Numbered: rapid.Bool().Draw(t, "numbered")})
+		ma.run(t, "", &metapb.QueueRepair{DataIds: [][]byte{d}, Numbered: rapid.Bool().Draw(t, "numbered"), IfAbsent: rapid.Bool().Draw(t, "if absent")})
 	case 1:
 		ack := &metapb.AckRepair{DataIds: [][]byte{d}}
 		if rapid.Bool().Draw(t, "marked") {

@@ -3539,7 +3539,8 @@ func (x *AckRepair) GetMarks() []uint64 {
 type QueueRepair struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataIds       [][]byte               `protobuf:"bytes,1,rep,name=data_ids,json=dataIds,proto3" json:"data_ids,omitempty"`
-	Numbered      bool                   `protobuf:"varint,2,opt,name=numbered,proto3" json:"numbered,omitempty"` // use the command's index as the mark; unset in older releases
+	Numbered      bool                   `protobuf:"varint,2,opt,name=numbered,proto3" json:"numbered,omitempty"`                 // use the command's index as the mark; unset in older releases
+	IfAbsent      bool                   `protobuf:"varint,3,opt,name=if_absent,json=ifAbsent,proto3" json:"if_absent,omitempty"` // keep the marks of data that is already queued; protocol level 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3584,6 +3585,13 @@ func (x *QueueRepair) GetDataIds() [][]byte {
 func (x *QueueRepair) GetNumbered() bool {
 	if x != nil {
 		return x.Numbered
+	}
+	return false
+}
+
+func (x *QueueRepair) GetIfAbsent() bool {
+	if x != nil {
+		return x.IfAbsent
 	}
 	return false
 }
@@ -9397,10 +9405,11 @@ const file_meta_proto_rawDesc = "" +
 	"\bdata_ids\x18\x01 \x03(\fR\adataIds\"<\n" +
 	"\tAckRepair\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x03(\fR\adataIds\x12\x14\n" +
-	"\x05marks\x18\x02 \x03(\x04R\x05marks\"D\n" +
+	"\x05marks\x18\x02 \x03(\x04R\x05marks\"a\n" +
 	"\vQueueRepair\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x03(\fR\adataIds\x12\x1a\n" +
-	"\bnumbered\x18\x02 \x01(\bR\bnumbered\"D\n" +
+	"\bnumbered\x18\x02 \x01(\bR\bnumbered\x12\x1b\n" +
+	"\tif_absent\x18\x03 \x01(\bR\bifAbsent\"D\n" +
 	"\vCloseBucket\x12!\n" +
 	"\fkeep_uploads\x18\x01 \x01(\bR\vkeepUploads\x12\x12\n" +
 	"\x04turn\x18\x02 \x01(\x04R\x04turn\" \n" +
