@@ -14,6 +14,7 @@ import (
 	"holdfast/cluster/metabackup"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
+	"holdfast/cluster/replicaplan"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
@@ -68,8 +69,15 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		s.network.repairs.Attach(r)
 	}
 	b, err := rebalance.New(rebalance.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: host, SetRole: host.SetRole, Members: groupMembers,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: host, Members: groupMembers,
 		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, LeaderState: host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	replicas, err := replicaplan.New(replicaplan.Config{
+		Layout: s.directory, Drives: c.drives, Monitor: r, Groups: host, NumGroups: c.meta.Groups, SetRole: host.SetRole, Members: groupMembers,
+		Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
@@ -79,10 +87,10 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		return err
 	}
 	s.mu.Lock()
-	c.repair, c.rebalance, c.lifecycle = r, b, l
+	c.repair, c.rebalance, c.replicas, c.lifecycle = r, b, replicas, l
 	s.jobs = jobs.New(host, s.cfg.Logger)
 	s.mu.Unlock()
-	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, b.Run, members.KeepRegistered)
+	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, b.Run, replicas.Run, members.KeepRegistered)
 	if l != nil {
 		extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, l.Job()) })
 	}

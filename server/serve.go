@@ -24,6 +24,7 @@ import (
 	"holdfast/cluster/operations"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
+	"holdfast/cluster/replicaplan"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
@@ -89,6 +90,7 @@ type core struct {
 	fanout    *fanout.Fanout
 	repair    *repair.Repairer      // nil until the system group has responded
 	rebalance *rebalance.Rebalancer // nil until the system group has responded
+	replicas  *replicaplan.Manager  // nil until the system group has responded
 	lifecycle *lifecycle.Runner     // nil until the system group has responded, or if lifecycle rules are disabled
 }
 

@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
+	"holdfast/cluster/replicaplan"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/audit"
 	"holdfast/internal/health"
@@ -62,6 +63,8 @@ type Config struct {
 	// Repair and Rebalance are nil on a node that does not run them, such as a front node.
 	Repair    Repair
 	Rebalance Rebalance
+	// Replicas, if not nil, returns the progress of this node's replica changes.
+	Replicas func() replicaplan.Progress
 	// AddDrive opens a local directory as a drive, formats it if it is empty, and registers it.
 	// AddDrive is nil on a front node.
 	AddDrive func(ctx context.Context, path string) (id.Drive, error)

@@ -7,6 +7,7 @@ import (
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/metabackup"
 	"holdfast/cluster/repair"
+	"holdfast/cluster/replicaplan"
 	"holdfast/internal/health"
 	"holdfast/internal/telemetry"
 )
@@ -110,16 +111,29 @@ func (o *Operator) Progress() Progress {
 	p.Moves = true
 	p.Rebalance = RebalanceStatus{
 		Paused: r.Paused, LimitPerNode: r.Limit, Surveyed: r.Surveyed, Scanned: r.Scanned, MovedShards: r.MovedShards, MovedBytes: r.MovedBytes,
-		LeastBytes: r.MinBytes, LeftShards: r.LeftShards, LeftBytes: r.LeftBytes, WaitingShards: r.WaitingShards, CrowdedData: r.Crowded, MovedReplicas: r.MovedReplicas, LeftReplicas: r.LeftReplicas,
+		LeastBytes: r.MinBytes, LeftShards: r.LeftShards, LeftBytes: r.LeftBytes, WaitingShards: r.WaitingShards, CrowdedData: r.Crowded,
 		BytesPerSecond: r.BytesPerSecond,
 	}
 	p.Reencode = ReencodeReport{BytesPerSecond: r.Reencode.BytesPerSecond, Waiting: r.Reencode.Waiting, Failed: r.Reencode.Failed, LastError: r.Reencode.LastError}
 	p.Layout = r.Layout
 	p.Leaving = make(map[string]DrainRemainder, len(r.Drives))
 	for d, l := range r.Drives {
-		p.Leaving[d.String()] = DrainRemainder{Shards: l.Shards, Bytes: l.Bytes, Replicas: l.Replicas}
+		p.Leaving[d.String()] = DrainRemainder{Shards: l.Shards, Bytes: l.Bytes}
+	}
+	if o.cfg.Replicas != nil {
+		p.addReplicas(o.cfg.Replicas())
 	}
 	return p
+}
+
+func (p *Progress) addReplicas(r replicaplan.Progress) {
+	p.Rebalance.Surveyed = p.Rebalance.Surveyed && r.Surveyed
+	p.Rebalance.MovedReplicas, p.Rebalance.LeftReplicas = r.MovedReplicas, r.LeftReplicas
+	for d, n := range r.Draining {
+		left := p.Leaving[d.String()]
+		left.Replicas = n
+		p.Leaving[d.String()] = left
+	}
 }
 
 func countUnreachableDrives(v *cluster.View) (drives int) {

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/cluster/replicaplan"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
@@ -52,7 +53,7 @@ func TestLostDataIsNotFullRedundancy(t *testing.T) {
 func TestStatusWaitsForNewLeaderDuringMove(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, k, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
-		k.busy, k.progress.LeftReplicas = true, 1
+		k.busy, o.cfg.Replicas = true, func() replicaplan.Progress { return replicaplan.Progress{LeftReplicas: 1} }
 		time.AfterFunc(100*time.Millisecond, func() {
 			k.mu.Lock()
 			defer k.mu.Unlock()

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
+	"holdfast/cluster/replicaplan"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
@@ -134,7 +135,10 @@ func TestDrainProgressAppearsAfterSurvey(t *testing.T) {
 		t.Errorf("not counted yet: %+v", v)
 	}
 	k.progress = rebalance.Progress{Surveyed: true, LeftShards: 7, LeftBytes: 700, BytesPerSecond: 100, Limit: 1000,
-		Drives: map[id.Drive]rebalance.Remaining{d: {Shards: 7, Bytes: 700, Replicas: 1}}}
+		Drives: map[id.Drive]rebalance.Remaining{d: {Shards: 7, Bytes: 700}}}
+	o.cfg.Replicas = func() replicaplan.Progress {
+		return replicaplan.Progress{Surveyed: true, Draining: map[id.Drive]int64{d: 1}}
+	}
 	s := o.Status(t.Context())
 	if v := of(s); v.ShardsLeft == nil || *v.ShardsLeft != 7 || *v.BytesLeft != 700 || *v.ReplicasLeft != int64(w.expectedReplicasLeft(d)) {
 		t.Errorf("%+v", v)

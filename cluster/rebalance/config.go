@@ -11,7 +11,6 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
 )
 
 // Shards is the interface for rebuilding shards that cannot be copied, and for re-encoding data.
@@ -28,11 +27,8 @@ type Config struct {
 	Shards   Shards
 	Drives   shardmove.DriveResolver
 	Layout   shardmove.Layout
-	// Groups manages the metadata replicas and reports which groups this node leads.
+	// Groups reports which groups this node leads.
 	Groups shardmove.Groups
-	// SetRole changes the role of a group's replica; see replica.Host.SetRole. It is called only if
-	// the cluster has or once had metadata drives.
-	SetRole func(ctx context.Context, group uint32, drive id.Drive, role replica.Role) error
 	// Members maps each group in the cluster to the drives that hold its replicas. Groups that do
 	// not respond are omitted.
 	Members func(ctx context.Context) map[uint32][]id.Drive
@@ -84,13 +80,6 @@ const (
 	// Concurrency matters for small shards, because moving one consists mostly of waiting for
 	// commits on the drive and in the group.
 	maxConcurrentMoves = 8
-	// debounceDelay is how long the cluster must be unchanged before anything moves, so that a node
-	// restart causes no moves. maxDebounceDelay limits the total wait, because a drive can flap or
-	// fill up repeatedly.
-	debounceDelay, maxDebounceDelay = 10 * time.Second, 100 * time.Second
-	// newDriveDebounceDelay replaces debounceDelay if the only change is that drives were added.
-	// Some delay is still needed, because the drives of a node register one after another.
-	newDriveDebounceDelay = 3 * time.Second
 	// surveyBatchSeconds is how long the rebalancer surveys groups before it starts moving their
 	// shards. A small cluster is fully surveyed within this time, so the total work is known from
 	// the start. In a large cluster, each batch consists of a single group.
@@ -101,7 +90,6 @@ const (
 	// unchanged. These scans are needed because a write uses a substitute drive when the selected
 	// drive is slow. While a drive is draining, maxRetryInterval applies instead.
 	surveyInterval = 24 * time.Hour
-	// drainCheckInterval is how often the rebalancer checks whether a draining drive is empty. It
-	// is also the maximum delay between attempts to move pending replicas.
+	// drainCheckInterval is how often the rebalancer checks whether a draining drive is empty.
 	drainCheckInterval = 10 * time.Second
 )

@@ -1,15 +1,12 @@
-// Package rebalance moves shards and metadata replicas to the drives that placement selects for
+// Package rebalance moves shards to the drives that placement selects for
 // them, when drives join or leave the cluster. Data keeps its full redundancy throughout a move.
-// Package repair handles lost data.
+// Package repair handles lost data, and package replicaplan the metadata replicas.
 //
 //	survey     scans the data records of the groups that this node leads, and compares their drives
 //	           with those that placement selects among all staying drives, online or not
 //	relocate   copies a shard to its new drive, or rebuilds it from more than k shards if the old
 //	           drive does not respond, and updates the record; the old copy is kept for a while
 //	leftovers  deletes the old copies
-//	replicas   moves replicas of the groups that this node leads, one at a time
-//	roles      takes over from replicas in a cluster with metadata drives: it adds, promotes,
-//	           demotes and removes voters and standbys until each group has the planned members
 //	reencode   rewrites data that does not have the scheme that it should have, as a new generation
 //	           of shards (see docs/decisions/scheme-changes.md)
 //	retire     retires a draining or lost drive once nothing references it
@@ -27,14 +24,8 @@
 //     drive, since the shard may have moved back. The new drive must have the shard, since a
 //     delayed sweep may have deleted it. If the process exits first, the sweep deletes the old
 //     copy.
-//  4. A replica moves only if all members of its group are healthy, and only for one of three
-//     reasons: its drive is draining, the move spreads the group more widely, or its drive has at
-//     least two more replicas than the target. In the last two cases the target must be a drive
-//     that placement selects for the group, so the moves converge.
-//  5. If a previous leader started a move and its learner exists, the move is completed unless it
-//     would make the drives less balanced. The group's leader removes learners that no move needs.
-//  6. A hung drive delays only its own shards. It is skipped until it recovers (see shardmove.HungCalls).
-//  7. Large groups are processed one at a time. The shards of each are moved right after its
+//  4. A hung drive delays only its own shards. It is skipped until it recovers (see shardmove.HungCalls).
+//  5. Large groups are processed one at a time. The shards of each are moved right after its
 //     survey, even if drives join or leave in the meantime.
-//  8. Data that is going to be re-encoded, and data with scheme 1+0, moves only off draining drives.
+//  6. Data that is going to be re-encoded, and data with scheme 1+0, moves only off draining drives.
 package rebalance

@@ -344,3 +344,12 @@ func (l *fakeLayout) Full() bool { return false }
 
 // IsRetiredOrLost implements object.Placer.
 func (l *fakeLayout) IsRetiredOrLost(id.Drive) bool { return false }
+
+func (e *testEnv) driveIDs() (names []id.Drive) {
+	for _, d := range e.layout.View().Drives {
+		names = append(names, d.ID)
+	}
+	return names
+}
+
+func setDraining(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }

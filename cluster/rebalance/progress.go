@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/meta"
 )
 
 // Progress describes the rebalancing of the groups that this node leads. The cluster's progress is
@@ -35,11 +34,7 @@ type Progress struct {
 	// Eta is the estimated time remaining at the recent rate. It is 0 if nothing remains or nothing
 	// is moving.
 	Eta time.Duration
-	// MovedReplicas is the number of replicas moved since startup. LeftReplicas is the number of
-	// groups led by this node in which a replica move is pending or in progress.
-	MovedReplicas, LeftReplicas int64
-	// Drives holds the remaining work for each drive from which shards or replicas have to be
-	// moved.
+	// Drives holds the remaining work for each drive from which shards have to be moved.
 	Drives map[id.Drive]Remaining
 	// Reencode describes the re-encoding of data. It shares Paused and Limit with shard moves.
 	Reencode ReencodeProgress
@@ -62,10 +57,9 @@ type ReencodeProgress struct {
 	LastError string
 }
 
-// Remaining counts the shards and replicas that still have to move off a drive.
+// Remaining counts the shards that still have to move off a drive.
 type Remaining struct {
 	Shards, Bytes int64
-	Replicas      int64
 }
 
 // surveyCounts holds the results of surveying one or more groups.
@@ -105,11 +99,11 @@ func (c *surveyCounts) minBytesToMove() (n int64) {
 
 // Progress returns a snapshot of the rebalancing progress.
 func (r *Rebalancer) Progress() Progress {
-	version, key, led, replicated := r.driveSets.Current().View.Version, r.currentFingerprint(), r.ledGroups(), r.ledGroupsFrom(meta.SystemGroup)
+	version, key, led := r.driveSets.Current().View.Version, r.currentFingerprint(), r.ledGroups()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	p := r.progress
-	p.Layout, p.Surveyed = version, r.shardCoverage.isCurrent(key, led) && r.replicaCoverage.isCurrent(key, replicated)
+	p.Layout, p.Surveyed = version, r.shardCoverage.isCurrent(key, led)
 	p.Paused = r.paused()
 	p.Limit = r.rateLimit()
 	p.BytesPerSecond = r.meter.Rate(r.cfg.Now())
@@ -131,10 +125,5 @@ func (r *Rebalancer) Progress() Progress {
 		}
 	}
 	p.Reencode.BytesPerSecond = r.reencodeMeter.Rate(r.cfg.Now())
-	for d, n := range r.replicasLeft {
-		l := p.Drives[d]
-		l.Replicas = n
-		p.Drives[d] = l
-	}
 	return p
 }

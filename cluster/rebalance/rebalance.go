@@ -3,7 +3,6 @@ package rebalance
 import (
 	"context"
 	"errors"
-	"hash/maphash"
 	"maps"
 	"slices"
 	"sync"
@@ -27,25 +26,20 @@ type Rebalancer struct {
 	limiter   *jobs.RateLimiter
 	leftovers *leftoverSet
 	hung      shardmove.HungCalls
-	seed      maphash.Seed            // seed for fingerprints
 	surveys   map[uint32]surveyResult // last survey of each group that this node leads; accessed only by moveLoop
 	// batchRecords counts the records scanned for the current batch. Only moveLoop accesses it.
 	batchRecords int
 
-	mu           sync.Mutex
-	progress     Progress
-	remaining    map[id.Drive]Remaining
-	crowded      map[uint32]int64 // per group
-	replicasLeft map[id.Drive]int64
-	meter        shardmove.RateMeter
-	fullAt       map[id.Drive]time.Time // when each drive last rejected a shard as full
-	busy         bool                   // a rebalance is in progress
+	mu        sync.Mutex
+	progress  Progress
+	remaining map[id.Drive]Remaining
+	crowded   map[uint32]int64 // per group
+	meter     shardmove.RateMeter
+	fullAt    map[id.Drive]time.Time // when each drive last rejected a shard as full
+	busy      bool                   // a rebalance is in progress
 	// shardCoverage identifies the cluster state and the groups that the shard counts in r.progress
 	// refer to.
-	shardCoverage surveyCoverage
-	// replicaCoverage identifies the cluster state and the groups that the replica counts in
-	// r.progress refer to.
-	replicaCoverage surveyCoverage
+	shardCoverage   surveyCoverage
 	reencodeMeter   shardmove.RateMeter
 	reencodeResults map[uint32]reencodeResult // result of the last scan of each group
 	reencoded       map[uint32]bool           // groups whose data was re-encoded since moveLoop last checked
@@ -53,11 +47,11 @@ type Rebalancer struct {
 
 // surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
 type surveyCoverage struct {
-	key    fingerprint
+	key    shardmove.Fingerprint
 	groups []uint32
 }
 
-func (c *surveyCoverage) isCurrent(key fingerprint, ledGroups []uint32) bool {
+func (c *surveyCoverage) isCurrent(key shardmove.Fingerprint, ledGroups []uint32) bool {
 	return len(ledGroups) == 0 || c.key == key && isSubset(ledGroups, c.groups)
 }
 
@@ -69,7 +63,7 @@ func isSubset(sub, super []uint32) bool {
 // surveyResult is the result of the latest survey of a group.
 type surveyResult struct {
 	*surveyCounts
-	key  fingerprint
+	key  shardmove.Fingerprint
 	at   time.Time
 	done bool // nothing can be moved until the fingerprint changes
 }
@@ -89,10 +83,10 @@ func New(cfg Config) (*Rebalancer, error) {
 	}
 	b := &Rebalancer{
 		cfg: cfg, driveSets: &shardmove.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: &leftoverSet{deleteAt: map[leftover]time.Time{}},
-		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, replicasLeft: map[id.Drive]int64{}, fullAt: map[id.Drive]time.Time{},
+		surveys: map[uint32]surveyResult{}, remaining: map[id.Drive]Remaining{}, fullAt: map[id.Drive]time.Time{},
 		reencodeResults: map[uint32]reencodeResult{}, reencoded: map[uint32]bool{},
 	}
-	b.limiter, b.seed = &jobs.RateLimiter{Rate: b.rateLimit}, maphash.MakeSeed()
+	b.limiter = &jobs.RateLimiter{Rate: b.rateLimit}
 	return b, nil
 }
 
@@ -101,7 +95,7 @@ func New(cfg Config) (*Rebalancer, error) {
 func (r *Rebalancer) Run(ctx context.Context) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.moveLoop, r.leftoverLoop, r.retireLoop, r.replicaLoop, r.reencodeLoop} {
+	for _, loop := range []func(context.Context){r.moveLoop, r.leftoverLoop, r.retireLoop, r.reencodeLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
 	wg.Wait()
@@ -132,10 +126,8 @@ func (r *Rebalancer) rateLimit() int64 {
 func (r *Rebalancer) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
 
 // ledGroups returns the object groups that this node leads.
-func (r *Rebalancer) ledGroups() []uint32 { return r.ledGroupsFrom(meta.SystemGroup + 1) }
-
-func (r *Rebalancer) ledGroupsFrom(first uint32) []uint32 {
-	return shardmove.LedGroups(r.cfg.Groups, first, r.cfg.Metadata.Groups())
+func (r *Rebalancer) ledGroups() []uint32 {
+	return shardmove.LedGroups(r.cfg.Groups, meta.SystemGroup+1, r.cfg.Metadata.Groups())
 }
 
 // acceptsShardsFunc returns a function that reports whether a drive can currently receive a shard.
@@ -160,11 +152,11 @@ func (r *Rebalancer) acceptsShardsFunc(drives *shardmove.DriveSet) func(id.Drive
 func (r *Rebalancer) moveLoop(ctx context.Context) {
 	var retryAt time.Time
 	failures := 0
-	debounce := debouncer{}
+	debounce := shardmove.Debouncer{}
 	for ctx.Err() == nil {
-		if key, ok := debounce.poll(r); ok {
-			if debounce.changed {
-				retryAt, failures, debounce.changed = time.Time{}, 0, false
+		if key, ok := r.pollDebouncer(&debounce); ok {
+			if debounce.Changed {
+				retryAt, failures, debounce.Changed = time.Time{}, 0, false
 			}
 			if groups := r.groupsToSurvey(key); len(groups) > 0 && !r.cfg.Now().Before(retryAt) {
 				if r.runRound(ctx, groups, key) {
@@ -177,7 +169,7 @@ func (r *Rebalancer) moveLoop(ctx context.Context) {
 		case <-ctx.Done():
 		case <-r.kick:
 			clear(r.surveys)
-			retryAt, failures, debounce.skipWait = time.Time{}, 0, true
+			retryAt, failures, debounce.SkipWait = time.Time{}, 0, true
 		case <-time.After(r.cfg.pollInterval):
 		}
 	}
@@ -187,47 +179,10 @@ func (r *Rebalancer) moveLoop(ctx context.Context) {
 // failure.
 const minRetryInterval = 10 * time.Second
 
-// debouncer detects when the cluster has been unchanged for debounceDelay. If the only change was
-// that drives were added, it waits for newDriveDebounceDelay instead.
-type debouncer struct {
-	key      fingerprint
-	skipWait bool // skip the delay on the next poll
-	changed  bool // the cluster has changed since it was last stable
-	// base holds the hash of each drive, as a baseline for detecting added drives. It is updated
-	// when the cluster becomes stable and when an existing drive changes. It is nil before the
-	// first poll.
-	base     map[id.Drive]uint64
-	until    time.Time // end of the current delay
-	deadline time.Time // end of the wait regardless of further changes; zero while stable
-}
-
-func (d *debouncer) poll(r *Rebalancer) (fingerprint, bool) {
-	p, now := r.snapshotDrives(), r.cfg.Now()
-	switch {
-	case d.base == nil || p.key != d.key && !p.isSupersetOf(d.base):
-		d.base, d.until, d.changed = p.drives, now.Add(debounceDelay), true
-	case p.key != d.key:
-		d.changed = true
-		if wait := now.Add(newDriveDebounceDelay); wait.After(d.until) {
-			d.until = wait
-		}
-	}
-	if now.Before(d.until) && d.deadline.IsZero() {
-		d.deadline = now.Add(maxDebounceDelay)
-	}
-	stable := !now.Before(d.until) || !now.Before(d.deadline)
-	if stable {
-		d.base, d.until, d.deadline = p.drives, now, time.Time{}
-	}
-	ok := stable || d.skipWait
-	d.key, d.skipWait = p.key, false
-	return d.key, ok
-}
-
 // groupsToSurvey returns the groups that need a survey, among the groups that this node leads. The
 // least recently surveyed group comes first, so that no group starves if rounds are interrupted
 // repeatedly. groupsToSurvey also discards the results for groups that this node no longer leads.
-func (r *Rebalancer) groupsToSurvey(current fingerprint) (groups []uint32) {
+func (r *Rebalancer) groupsToSurvey(current shardmove.Fingerprint) (groups []uint32) {
 	led, paused, maxAge := r.ledGroups(), r.paused(), surveyInterval
 	if f := r.driveSets.Current(); slices.ContainsFunc(f.View.Drives, func(d cluster.DriveView) bool { return f.Disposition(d.ID) == shardmove.Leaving }) {
 		// Survey more often during a drain. A write that started before the drain may have stored a
@@ -263,7 +218,7 @@ func (r *Rebalancer) expireCrowdedSurveys() {
 
 // runRound surveys groups in batches and moves their shards, until nothing is left to move. It
 // reports whether the caller should retry later even if the cluster does not change.
-func (r *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerprint) (retry bool) {
+func (r *Rebalancer) runRound(ctx context.Context, groups []uint32, key shardmove.Fingerprint) (retry bool) {
 	for len(groups) > 0 && ctx.Err() == nil {
 		n, found, err := r.survey(ctx, groups, key)
 		if err != nil {
@@ -290,7 +245,7 @@ func (r *Rebalancer) runRound(ctx context.Context, groups []uint32, key fingerpr
 
 // updateProgress recomputes the progress counters from the latest surveys. The pending groups have
 // not been surveyed in this round yet, so their outdated results are ignored.
-func (r *Rebalancer) updateProgress(key fingerprint, pending []uint32) {
+func (r *Rebalancer) updateProgress(key shardmove.Fingerprint, pending []uint32) {
 	t := newSurveyCounts()
 	outdated := func(g uint32) bool {
 		return slices.Contains(pending, g) && (r.surveys[g].key != key || !r.surveys[g].done)
@@ -337,4 +292,14 @@ func (r *Rebalancer) recordMove(m relocation, bytes int64) {
 	l := r.remaining[m.from]
 	r.remaining[m.from] = Remaining{Shards: max(0, l.Shards-1), Bytes: max(0, l.Bytes-bytes)}
 	r.meter.Add(r.cfg.Now(), bytes)
+}
+
+func (r *Rebalancer) currentFingerprint() shardmove.Fingerprint {
+	drives := r.driveSets.Current()
+	return drives.Fingerprint(r.acceptsShardsFunc(drives))
+}
+
+func (r *Rebalancer) pollDebouncer(d *shardmove.Debouncer) (key shardmove.Fingerprint, stable bool) {
+	drives := r.driveSets.Current()
+	return d.Poll(drives, r.acceptsShardsFunc(drives), r.cfg.Now())
 }

@@ -28,9 +28,9 @@ type reencodeState struct {
 	policy   erasure.Policy // the policy of the last check
 	applied  uint64         // applied index at which the group had no pending data, or 0
 	checkAt  time.Time
-	pending  bool        // the last check found pending data
-	key      fingerprint // the cluster state during the last scan
-	failures int         // consecutive scans that left data behind
+	pending  bool                  // the last check found pending data
+	key      shardmove.Fingerprint // the cluster state during the last scan
+	failures int                   // consecutive scans that left data behind
 }
 
 func (r *Rebalancer) policy() erasure.Policy { return r.driveSets.Current().View.SchemePolicy() }
@@ -38,7 +38,7 @@ func (r *Rebalancer) policy() erasure.Policy { return r.driveSets.Current().View
 // reencodeLoop re-encodes data whose scheme does not match the policy, one group at a time.
 func (r *Rebalancer) reencodeLoop(ctx context.Context) {
 	states := map[uint32]*reencodeState{}
-	debounce := debouncer{}
+	debounce := shardmove.Debouncer{}
 	for wait.Sleep(ctx, wait.NextTick(r.cfg.pollInterval)) == nil {
 		if r.driveSets.Current().View.Level < release.SchemeChanges {
 			continue
@@ -53,7 +53,7 @@ func (r *Rebalancer) reencodeLoop(ctx context.Context) {
 				s.counted = r.countRecords(ctx, g) == nil
 			}
 		}
-		key, stable := debounce.poll(r)
+		key, stable := r.pollDebouncer(&debounce)
 		for _, g := range led {
 			if s := states[g]; stable && s.counted && !r.paused() && r.leads(g) {
 				r.reencodeIfDue(ctx, g, s, key)
@@ -83,7 +83,7 @@ func (r *Rebalancer) countRecords(ctx context.Context, group uint32) error {
 
 // reencodeIfDue checks a group for pending data and re-encodes it. If some data remains pending, it
 // retries with backoff. The backoff is reset when the drives or the policy change.
-func (r *Rebalancer) reencodeIfDue(ctx context.Context, group uint32, s *reencodeState, key fingerprint) {
+func (r *Rebalancer) reencodeIfDue(ctx context.Context, group uint32, s *reencodeState, key shardmove.Fingerprint) {
 	policy := r.policy()
 	_, applied := r.cfg.LeaderState(group)
 	if policy != s.policy || s.pending && key != s.key {

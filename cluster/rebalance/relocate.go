@@ -18,7 +18,7 @@ import (
 
 // moveGroups scans the groups again and performs all possible moves. It returns the number of
 // shards moved.
-func (r *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key fingerprint) (moved int64, err error) {
+func (r *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key shardmove.Fingerprint) (moved int64, err error) {
 	var done atomic.Int64
 	for _, g := range groups {
 		var tasks errgroup.Group

@@ -15,7 +15,7 @@ import (
 // survey counts the shards to move in the given groups, and returns the number of groups that it
 // surveyed. It stops early once isLongBatch returns true. It returns an error if a group does not
 // respond or the cluster changes during the survey.
-func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key fingerprint) (n int, found *surveyCounts, err error) {
+func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key shardmove.Fingerprint) (n int, found *surveyCounts, err error) {
 	found = newSurveyCounts()
 	for r.batchRecords = 0; n < len(groups) && !r.isLongBatch(); n++ {
 		g := groups[n]
@@ -52,17 +52,17 @@ func (r *Rebalancer) isLongBatch() bool {
 //
 // A topology change aborts the scan unless isLongBatch returns true. The scan is never aborted
 // because a drive fills up or regains free space, since that can happen repeatedly.
-func (r *Rebalancer) scanGroup(ctx context.Context, group uint32, key fingerprint, fn func(*planner, fanout.Ref) error) (validFor fingerprint, err error) {
+func (r *Rebalancer) scanGroup(ctx context.Context, group uint32, key shardmove.Fingerprint, fn func(*planner, fanout.Ref) error) (validFor shardmove.Fingerprint, err error) {
 	validFor = key
 	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.NewDataScan(id.Drive{}), func(page []*metapb.DataRecord) error {
 		now := r.currentFingerprint()
 		switch {
 		case !r.leads(group):
 			return errNotLeader
-		case now.topology != key.topology && !r.isLongBatch():
+		case now.Topology != key.Topology && !r.isLongBatch():
 			return errLayoutChanged
 		case now != key:
-			validFor = fingerprint{}
+			validFor = shardmove.Fingerprint{}
 		}
 		r.batchRecords += len(page)
 		f := r.driveSets.Current()

@@ -3,8 +3,8 @@ package repair
 import (
 	"bytes"
 	"context"
+	"errors"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -57,12 +57,6 @@ type fakeGroups struct {
 	applied uint64 // shared by all groups
 	frozen  bool   // stops the applied index from advancing
 	status  replica.Status
-	moves   []move
-}
-
-type move struct {
-	group    uint32
-	from, to id.Drive
 }
 
 func (g *fakeGroups) IsLeader(group uint32) bool {
@@ -82,9 +76,8 @@ func (g *fakeGroups) LeaderState(group uint32) (uint64, uint64) {
 	return 1, g.applied
 }
 func (g *fakeGroups) Status(context.Context) replica.Status { return g.status }
-func (g *fakeGroups) MoveReplica(_ context.Context, group uint32, from, to id.Drive) error {
-	g.moves = append(g.moves, move{group, from, to})
-	return nil
+func (g *fakeGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
+	return errors.New("unexpected replica move")
 }
 
 func newGroupsLeading(led ...uint32) *fakeGroups {
@@ -411,108 +404,5 @@ func TestSwapConflictsWithConcurrentMove(t *testing.T) {
 	must(t, swap(0, free[0])) // idempotent
 	if err := swap(1, free[0]); !kind.Is(err, kind.Conflict) {
 		t.Fatalf("two shards of one data ID went to one drive: %v", err)
-	}
-}
-
-func TestMissingReplicaReplacement(t *testing.T) {
-	const heard = "marked as lost but active" // its disk is hung, but heartbeats need no disk
-	for what, c := range map[string]struct {
-		change func(*cluster.DriveView)
-		lost   bool // the drive reports that it lost the replica
-		after  time.Duration
-		moves  string // expected target: "" (no move), "same" or "other"
-	}{
-		"briefly offline":                    {setOffline, false, 10 * time.Second, ""},
-		"offline for a long time":            {setOffline, false, 20 * time.Minute, "other"},
-		"marked as lost":                     {setGone, false, 0, "other"},
-		"the drive lost the replica":         {setOnline, true, 0, "same"},
-		"alive but inactive":                 {setOnline, false, 10 * time.Second, ""},
-		"alive but inactive for a long time": {setOnline, false, 20 * time.Minute, "same"},
-		"failed a while ago":                 {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 2 * time.Minute, "other"},
-		"failed just now":                    {func(d *cluster.DriveView) { d.Alive, d.Status.Out = false, true }, false, 10 * time.Second, ""},
-		"draining with lost replica":         {func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }, true, 0, "other"},
-		heard:                                {setGone, false, 0, "other"},
-	} {
-		w := newTestEnv(t, 7)
-		l := w.layout
-		g := newGroupsLeading(0, 1)
-		w.repair.cfg.Groups = g
-		name := w.drives[1].Status().ID
-		var members []replica.MemberStatus
-		for i := range 5 {
-			members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.drives[i].Status().ID, Voter: true, Active: i != 1 || what == heard, Lost: c.lost && i == 1})
-		}
-		g.status.Groups = []replica.GroupStatus{{Group: 1, Members: members}}
-		l.updateDrive(name, c.change)
-		since := map[memberKey]time.Time{}
-		w.repair.repairReplicas(t.Context(), since)
-		g.led[0] = false // prevent the drive from being marked as lost
-		w.advanceMonitor(w.repair, c.after)
-		w.repair.repairReplicas(t.Context(), since)
-		var got string
-		for _, m := range g.moves[:min(1, len(g.moves))] {
-			got = "other"
-			if m.to == name {
-				got = "same"
-			} else if i := slices.IndexFunc(members, func(x replica.MemberStatus) bool { return x.Drive == m.to }); i >= 0 {
-				t.Errorf("%s: moved to drive %s, which already has a replica", what, m.to)
-			}
-		}
-		if got != c.moves {
-			t.Errorf("%s: moves %q, want %q", what, got, c.moves)
-		}
-	}
-}
-
-// A move started by a previous leader is resumed rather than restarted on another drive.
-func TestReplicaRebuildReusesExistingLearner(t *testing.T) {
-	for _, n := range []int{5, 6} { // the two drives without a replica
-		for _, takes := range []bool{true, false} {
-			w := newTestEnv(t, 7)
-			l := w.layout
-			g := newGroupsLeading(0, 1)
-			w.repair.cfg.Groups = g
-			var members []replica.MemberStatus
-			for i := range 5 {
-				members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.drives[i].Status().ID, Voter: true, Active: i != 1})
-			}
-			begun := w.drives[n].Status().ID
-			g.status.Groups = []replica.GroupStatus{{Group: 1, Members: append(members, replica.MemberStatus{RaftID: 6, Drive: begun})}}
-			l.updateDrive(w.drives[1].Status().ID, setGone)
-			if !takes {
-				l.updateDrive(begun, setOffline)
-			}
-			w.repair.repairReplicas(t.Context(), map[memberKey]time.Time{})
-			if len(g.moves) != 1 || (g.moves[0].to == begun) != takes {
-				t.Errorf("drive %d, accepts shards %t: moves = %+v", n, takes, g.moves)
-			}
-		}
-	}
-}
-
-func TestReplicaTargetMaximizesSpread(t *testing.T) {
-	w := newTestEnv(t, 9)
-	l := w.layout
-	for i := range l.view.Drives { // three nodes of three drives
-		l.view.Drives[i].Node = id.Node{byte(i/3 + 1)}
-	}
-	l.view.Nodes = l.view.Nodes[:3]
-	f := shardmove.NewDriveSet(l.View())
-	name := func(i int) id.Drive { return w.drives[i].Status().ID }
-	// The members are on nodes 1, 1, 2, 3 and 3. The member on node 2 is lost.
-	members := []id.Drive{name(0), name(1), name(3), name(6), name(7)}
-	for group := range uint32(17) {
-		to, ok := shardmove.ReplicaTarget(f.Candidates(func(d id.Drive) bool { return d != name(3) }), group, members, name(3))
-		if !ok || f.Drive(to).Node != (id.Node{2}) {
-			t.Fatalf("group %d: to %s on node %v", group, to, f.Drive(to).Node)
-		}
-	}
-	counts := map[id.Drive]int{}
-	for group := range uint32(17) {
-		to, _ := shardmove.ReplicaTarget(f.Candidates(f.AcceptsShards), group, members[:4], name(9-1))
-		counts[to]++
-	}
-	if len(counts) < 2 {
-		t.Errorf("all replicas go to one drive: %v", slices.Collect(maps.Keys(counts)))
 	}
 }

@@ -1,4 +1,4 @@
-// Package repair rebuilds lost shards and metadata replicas, and deletes shards that are no longer
+// Package repair rebuilds lost shards, and deletes shards that are no longer
 // needed. It has seven parts. The reaper, the scrub and the sweep are jobs of cluster/jobs, and the
 // other parts are loops of the Repairer:
 //
@@ -8,7 +8,6 @@
 //	          all k+m shards, rebuilds the missing ones and swaps them in
 //	scrub     has each drive verify its shards in order, and compares the shards of each data ID
 //	sweep     deletes shards that two queries, a grace period apart, show to be unreferenced
-//	replicas  moves metadata replicas off lost drives
 //	monitor   marks drives as lost when they have been offline for too long
 //	rollback  starts a scrub after the metadata has been restored from an older copy
 //

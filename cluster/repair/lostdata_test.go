@@ -2,7 +2,6 @@ package repair
 
 import (
 	"testing"
-	"time"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
@@ -31,15 +30,15 @@ func TestAbandonedDriveIsRebuiltWithoutDelay(t *testing.T) {
 		w.putDrive(d, metapb.Drive_ACTIVE)
 		w.layout.updateDrive(d, setOffline)
 	}
-	g := &moveRecorder{fakeGroups: newGroupsLeading(1)}
+	g := newGroupsLeading(1)
 	g.status.Groups = []replica.GroupStatus{{Group: 1, Members: []replica.MemberStatus{
 		{RaftID: 1, Drive: abandoned, Voter: true, Lost: true, Abandoned: true},
 		{RaftID: 2, Drive: offline, Voter: true},
 	}}}
 	w.repair.cfg.Groups = g
-	w.repair.repairReplicas(t.Context(), map[memberKey]time.Time{})
-	if w.driveState(abandoned) != metapb.Drive_GONE || w.driveState(offline) != metapb.Drive_ACTIVE || len(g.to) != 1 {
-		t.Errorf("abandoned drive %v, offline drive %v, %d moves", w.driveState(abandoned), w.driveState(offline), len(g.to))
+	w.repair.markAbandonedDrives(t.Context())
+	if w.driveState(abandoned) != metapb.Drive_GONE || w.driveState(offline) != metapb.Drive_ACTIVE {
+		t.Errorf("abandoned drive %v, offline drive %v", w.driveState(abandoned), w.driveState(offline))
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta"
+	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
 
@@ -27,6 +28,7 @@ const maxGapIntervals = 3
 func (r *Repairer) monitorLoop(ctx context.Context) {
 	for wait.SleepOrWake(ctx, wait.NextTick(pollInterval), nil) {
 		r.checkOfflineMembers(ctx)
+		r.markAbandonedDrives(ctx)
 	}
 }
 
@@ -41,13 +43,13 @@ func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 		switch disposition := f.Disposition(d.ID); {
 		case disposition == shardmove.Lost:
 			r.warnRemovedDrive(f, d.ID)
-		case r.downtime(d.ID) >= r.repairAfter() && r.leads(meta.SystemGroup):
+		case r.Downtime(d.ID) >= r.RepairAfter() && r.leads(meta.SystemGroup):
 			r.markLost(ctx, f, d.ID)
 		}
 	}
 	for i := range f.View.Nodes {
 		n := &f.View.Nodes[i]
-		if !n.Storage && !n.Alive && !n.Removed && r.cfg.Now().Sub(n.Since) >= r.repairAfter() && r.leads(meta.SystemGroup) {
+		if !n.Storage && !n.Alive && !n.Removed && r.cfg.Now().Sub(n.Since) >= r.RepairAfter() && r.leads(meta.SystemGroup) {
 			r.removeFrontNode(ctx, n)
 		}
 	}
@@ -90,16 +92,16 @@ func (r *Repairer) updateDowntime(drives *shardmove.DriveSet) {
 	}
 }
 
-// downtime returns how long drive d has been observed to be offline.
-func (r *Repairer) downtime(d id.Drive) time.Duration {
+// Downtime returns how long drive d has been observed to be offline.
+func (r *Repairer) Downtime(d id.Drive) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.offline.byDrive[d]
 }
 
-// repairAfter returns how long a drive may be offline before it is marked as lost. The cluster-wide
+// RepairAfter returns how long a drive may be offline before it is marked as lost. The cluster-wide
 // setting takes precedence over Config.RepairAfter.
-func (r *Repairer) repairAfter() time.Duration {
+func (r *Repairer) RepairAfter() time.Duration {
 	if f := r.driveSet(); f.View.Settings.GetRepairAfterMs() > 0 {
 		return time.Duration(f.View.Settings.GetRepairAfterMs()) * time.Millisecond
 	}
@@ -112,7 +114,7 @@ func (r *Repairer) repairAfter() time.Duration {
 func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) {
 	if !drives.CanRebuild(d) {
 		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", drives.Drive(d).Status.Path,
-			"for", r.downtime(d).Round(time.Second).String(), "scheme", drives.View.Scheme.String())
+			"for", r.Downtime(d).Round(time.Second).String(), "scheme", drives.View.Scheme.String())
 		return
 	}
 	// If the drive is draining, keep it flagged as removed so that it does not rejoin when it comes
@@ -122,7 +124,7 @@ func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d i
 	switch {
 	case err == nil:
 		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", drives.Drive(d).Status.Path,
-			"for", r.downtime(d).Round(time.Second).String())
+			"for", r.Downtime(d).Round(time.Second).String())
 		r.Wake()
 	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
 		r.cfg.Logger.Debug("cannot mark an offline drive as lost; will retry", "drive", d, "error", err)
@@ -162,4 +164,29 @@ func (r *Repairer) warnRateLimited(d id.Drive, message string, args ...any) {
 	}
 	r.warned[key] = r.cfg.Now()
 	r.cfg.Logger.Warn(message, append([]any{"drive", d}, args...)...)
+}
+
+// markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
+// recovery. The shards and the remaining replicas on those drives are then rebuilt without delay.
+func (r *Repairer) markAbandonedDrives(ctx context.Context) {
+	f, seen := r.driveSet(), map[id.Drive]bool{}
+	var members []replica.MemberStatus
+	for _, g := range r.cfg.Groups.Status(ctx).Groups {
+		members = append(members, g.Members...)
+	}
+	for _, m := range members {
+		d := f.Drive(m.Drive)
+		if !m.Voter || !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == shardmove.Lost {
+			continue
+		}
+		seen[d.ID] = true
+		err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
+		if err == nil {
+			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
+			r.Wake()
+		} else if !kind.Is(err, kind.Conflict) {
+			r.cfg.Logger.Debug("cannot mark a drive as lost; will retry", "drive", d.ID, "error", err)
+			return
+		}
+	}
 }

@@ -27,6 +27,14 @@ import (
 // Metadata is the interface to the metadata groups.
 type Metadata = shardmove.Metadata
 
+// Groups provides access to the metadata groups hosted on this node.
+type Groups interface {
+	shardmove.Groups
+	// LeaderState returns the current term and the applied index of a group that this node leads.
+	// It returns zeros if this node is not the leader.
+	LeaderState(group uint32) (term, applied uint64)
+}
+
 // Shards checks and rebuilds erasure-coded data.
 type Shards interface {
 	CheckShard(ctx context.Context, ref fanout.Ref, i int, dst *sketch.Sketch) error
@@ -60,8 +68,7 @@ type Config struct {
 	LocalDrives func() []node.Drive
 	// Layout provides the cluster's drives and their states.
 	Layout shardmove.Layout
-	// Groups manages the metadata replicas. Only the queues of the groups that this node leads are
-	// processed.
+	// Groups reports which groups this node leads. Only their queues are processed.
 	Groups Groups
 	// RepairAfter is how long a drive may be offline before it is marked as lost and its metadata
 	// replicas are moved. The cluster-wide setting takes precedence. The default is 15 minutes.
@@ -180,7 +187,7 @@ type ObjectCounts struct {
 	Unread  int64 `json:"unread"`  // temporarily unreadable
 }
 
-// Repairer rebuilds lost shards and replicas. It also runs the scrubber, the sweeper and the reaper.
+// Repairer rebuilds lost shards. It also runs the scrubber, the sweeper and the reaper.
 type Repairer struct {
 	*shared
 	scrubber *scrubber
@@ -247,7 +254,7 @@ func New(cfg Config) (*Repairer, error) {
 func (r *Repairer) Run(ctx context.Context, runner *jobs.Runner) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.workLoop, r.rollbackLoop, r.monitorLoop, r.replicaLoop} {
+	for _, loop := range []func(context.Context){r.workLoop, r.rollbackLoop, r.monitorLoop} {
 		wg.Go(func() { loop(ctx) })
 	}
 	wg.Go(func() { runner.Run(ctx, r.scrubber.job(), sweeper{r.shared}.job(), r.reaper.job()) })

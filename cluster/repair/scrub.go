@@ -339,7 +339,7 @@ func (r *scrubber) assignedGroups() []uint32 {
 	storing := map[id.Node]bool{}
 	for i := range view.Drives {
 		d := &view.Drives[i]
-		if inUse := d.State == metapb.Drive_ACTIVE || d.State == metapb.Drive_DRAINING; inUse && (d.Alive || r.repairer.downtime(d.ID) < r.repairer.repairAfter()) {
+		if inUse := d.State == metapb.Drive_ACTIVE || d.State == metapb.Drive_DRAINING; inUse && (d.Alive || r.repairer.Downtime(d.ID) < r.repairer.RepairAfter()) {
 			storing[d.Node] = true
 		}
 	}

@@ -88,11 +88,11 @@ func (r *Repairer) shouldWaitForVerification(ref fanout.Ref, numMissing int, unr
 	if ref.Layout.M == 0 || ref.Layout.Length == 0 || len(ref.Drives)-numMissing-len(unreachable) > ref.Layout.K {
 		return false
 	}
-	limit := min(r.repairAfter(), maxVerificationWait)
+	limit := min(r.RepairAfter(), maxVerificationWait)
 	if r.verificationWait(ref.Data) >= limit { // also limits the wait for a flapping drive
 		return false
 	}
-	return slices.ContainsFunc(unreachable, func(i int) bool { return r.driveSet().Alive(ref.Drives[i]) || r.downtime(ref.Drives[i]) < limit })
+	return slices.ContainsFunc(unreachable, func(i int) bool { return r.driveSet().Alive(ref.Drives[i]) || r.Downtime(ref.Drives[i]) < limit })
 }
 
 // maxVerificationWait is the longest time that a rebuild waits for an extra shard to verify

@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/cluster/rebalance"
+	"holdfast/cluster/replicaplan"
 	"holdfast/cluster/shardmove"
-	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
 	"holdfast/internal/testsupport/slowtest"
@@ -25,26 +24,14 @@ import (
 type rebalanceSim struct {
 	*sim
 	routes      *client.Drives
-	rebalancers []*rebalance.Rebalancer
+	rebalancers []*replicaplan.Manager
 
 	view sync.Mutex
 	now  *cluster.View
 }
 
-// noShards is a metadata service without object data, so that only replicas are moved.
-type noShards struct {
-	rebalance.Shards // nil, because there are no shards to re-encode
-	groups           uint32
-}
-
-func (n noShards) Groups() uint32 { return n.groups }
-func (noShards) Apply(context.Context, uint32, *metapb.Command) (*metapb.Result, error) {
-	return &metapb.Result{}, nil
-}
-func (noShards) Query(context.Context, uint32, *metapb.Query) (*metapb.Answer, error) {
-	return &metapb.Answer{}, nil
-}
-func (noShards) RebuildVerified(context.Context, fanout.Ref, []int, []id.Drive) error { return nil }
+func (*rebalanceSim) Downtime(id.Drive) time.Duration { return 0 }
+func (*rebalanceSim) RepairAfter() time.Duration      { return time.Hour }
 
 func (s *rebalanceSim) View() *cluster.View {
 	s.view.Lock()
@@ -88,8 +75,8 @@ func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int,
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	for i := range hosts {
-		b, err := rebalance.New(rebalance.Config{
-			Metadata: noShards{groups: groups}, Shards: noShards{}, Drives: e.routes, Layout: e, Groups: e.host(i),
+		b, err := replicaplan.New(replicaplan.Config{
+			NumGroups: e.host(i).Groups, Monitor: e, Drives: e.routes, Layout: e, Groups: e.host(i),
 			Members: func(ctx context.Context) map[uint32][]id.Drive { return shardmove.MembersByGroup(e.groupStatuses(ctx)) }, Logger: testLogger(t),
 		})
 		if err != nil {

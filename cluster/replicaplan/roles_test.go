@@ -1,4 +1,4 @@
-package rebalance
+package replicaplan
 
 import (
 	"fmt"

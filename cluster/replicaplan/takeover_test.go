@@ -1,4 +1,4 @@
-package rebalance
+package replicaplan
 
 import (
 	"context"
@@ -25,7 +25,7 @@ func TestNewLeaderResumesReplicaMove(t *testing.T) {
 			var second atomic.Bool
 			for i := range 2 {
 				cfg := w.config()
-				cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versionedMetadata{w.meta, w.layout}}, leaderView{r, func(uint32) bool { return second.Load() == (i == 1) }}, r.allMembers
+				cfg.Groups, cfg.Members = leaderView{r, func(uint32) bool { return second.Load() == (i == 1) }}, r.allMembers
 				_, stop := w.start(cfg)
 				defer stop()
 			}
@@ -64,7 +64,7 @@ func TestMoveToOfflineDriveDoesNotBlockOthers(t *testing.T) {
 		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
 		r := newFakeReplicas(t, 17, 3, w.driveIDs())
 		cfg := w.config()
-		cfg.Metadata, cfg.Groups, cfg.Members = manyGroups{versionedMetadata{w.meta, w.layout}}, stuckMoveGroups{leaderView{r, func(uint32) bool { return true }}}, r.allMembers
+		cfg.Groups, cfg.Members = stuckMoveGroups{leaderView{r, func(uint32) bool { return true }}}, r.allMembers
 		_, stop := w.start(cfg)
 		defer stop()
 		w.layout.updateDrive(w.driveIDs()[0], setDraining) // this drive has a replica of group 0
@@ -85,14 +85,13 @@ func TestMoveToOfflineDriveDoesNotBlockOthers(t *testing.T) {
 func TestNewDrivesUseShorterDebounce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
-		w.putObjects(30, 20_000)
 		r := newFakeReplicas(t, 17, 3, w.driveIDs())
 		cfg := w.config()
-		cfg.Metadata, cfg.Groups, cfg.Members = paddedGroups{w.meta, manyGroups{versionedMetadata{w.meta, w.layout}}}, leaderView{r, func(uint32) bool { return true }}, r.allMembers
+		cfg.Groups, cfg.Members = leaderView{r, func(uint32) bool { return true }}, r.allMembers
 		b, stop := w.start(cfg)
 		defer stop()
 		was := 0
-		begun := func() bool { return r.moveCount() > was && b.Progress().MovedShards+b.Progress().LeftShards > 0 }
+		begun := func() bool { return r.moveCount() > was }
 		time.Sleep(time.Hour)
 		was = r.moveCount()
 		w.addNode(1)
@@ -105,7 +104,7 @@ func TestNewDrivesUseShorterDebounce(t *testing.T) {
 		if time.Sleep(4 * time.Second); !begun() {
 			t.Error("no move started within 6 s after drives were added")
 		}
-		w.waitFor("level", func() bool { p := b.Progress(); return p.Surveyed && p.LeftShards == 0 && p.LeftReplicas == 0 })
+		w.waitFor("level", func() bool { p := b.Progress(); return p.Surveyed && p.LeftReplicas == 0 })
 		moved := r.moveCount()
 		time.Sleep(time.Minute)
 		w.layout.updateDrive(w.driveIDs()[1], func(d *cluster.DriveView) { d.Alive = false })
@@ -117,23 +116,6 @@ func TestNewDrivesUseShorterDebounce(t *testing.T) {
 			t.Error("moves started too soon after an existing drive changed")
 		}
 	})
-}
-
-// paddedGroups has a few groups with data, followed by empty ones.
-type paddedGroups struct {
-	data interface {
-		Groups() uint32
-		Apply(context.Context, uint32, *metapb.Command) (*metapb.Result, error)
-		Query(context.Context, uint32, *metapb.Query) (*metapb.Answer, error)
-	}
-	manyGroups
-}
-
-func (p paddedGroups) Query(ctx context.Context, g uint32, q *metapb.Query) (*metapb.Answer, error) {
-	if g > p.data.Groups() {
-		return &metapb.Answer{}, nil
-	}
-	return p.data.Query(ctx, g, q)
 }
 
 // Progress must not report completion until the replicas have been surveyed too.

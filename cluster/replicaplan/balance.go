@@ -1,4 +1,4 @@
-package rebalance
+package replicaplan
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
-	"holdfast/meta"
 	"holdfast/meta/replica"
 )
 
@@ -22,15 +21,15 @@ const (
 	minGainToResume = 1
 )
 
-func (r *Rebalancer) replicaLoop(ctx context.Context) {
+func (r *Manager) balanceLoop(ctx context.Context) {
 	var next time.Time
 	failures := 0
-	debounce := debouncer{}
+	debounce := shardmove.Debouncer{}
 	var led []uint32
 	var schemeSet time.Time
 	for wait.Sleep(ctx, r.cfg.pollInterval) == nil {
 		before := led
-		led = r.ledGroupsFrom(meta.SystemGroup)
+		led = r.ledGroups()
 		// If this node has become the leader of another group, check the replicas immediately. The
 		// previous leader may have stepped down so that its own replica can be moved, or it may
 		// have failed during a move.
@@ -40,11 +39,11 @@ func (r *Rebalancer) replicaLoop(ctx context.Context) {
 		if at := r.driveSets.Current().View.SchemeSet; !at.Equal(schemeSet) { // the number of voters may have to change
 			schemeSet, next, failures = at, time.Time{}, 0
 		}
-		key, ok := debounce.poll(r)
-		if !ok || !debounce.changed && r.cfg.Now().Before(next) {
+		key, ok := r.pollDebouncer(&debounce)
+		if !ok || !debounce.Changed && r.cfg.Now().Before(next) {
 			continue
 		}
-		debounce.changed = false
+		debounce.Changed = false
 		switch moved, left := r.balanceReplicas(ctx, key); {
 		case moved: // a move may enable further moves, so check again without delay
 			next, failures = time.Time{}, 0
@@ -65,7 +64,7 @@ type replicaCounts struct {
 	complete bool // all groups responded; otherwise counts is unreliable
 }
 
-func (r *Rebalancer) countReplicas(ctx context.Context) *replicaCounts {
+func (r *Manager) countReplicas(ctx context.Context) *replicaCounts {
 	s := &replicaCounts{counts: map[id.Drive]int{}}
 	members := r.cfg.Members(ctx)
 	for _, drives := range members {
@@ -73,13 +72,13 @@ func (r *Rebalancer) countReplicas(ctx context.Context) *replicaCounts {
 			s.counts[d]++
 		}
 	}
-	s.complete = len(members) == int(r.cfg.Metadata.Groups())+1
+	s.complete = len(members) == int(r.cfg.NumGroups())+1
 	return s
 }
 
 // balanceReplicas moves at most one replica of each group that this node leads. It reports whether
 // any replica moved and whether work remains.
-func (r *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (moved, pending bool) {
+func (r *Manager) balanceReplicas(ctx context.Context, key shardmove.Fingerprint) (moved, pending bool) {
 	current := r.countReplicas(ctx)
 	groups := r.cfg.Groups.Status(ctx).Groups
 	groups = slices.DeleteFunc(groups, func(g replica.GroupStatus) bool { return !r.leads(g.Group) || len(g.Members) == 0 })
@@ -115,7 +114,7 @@ func (r *Rebalancer) balanceReplicas(ctx context.Context, key fingerprint) (move
 }
 
 // countDrainingReplicas records the number of replicas on each draining drive.
-func (r *Rebalancer) countDrainingReplicas(drives *shardmove.DriveSet, groups []replica.GroupStatus) {
+func (r *Manager) countDrainingReplicas(drives *shardmove.DriveSet, groups []replica.GroupStatus) {
 	leaving := map[id.Drive]int64{}
 	for _, g := range groups {
 		for _, m := range g.Members {
@@ -157,7 +156,7 @@ func nextReplicaStep(drives *shardmove.DriveSet, g *replica.GroupStatus, counts 
 	return s
 }
 
-func (r *Rebalancer) moveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
+func (r *Manager) moveReplica(ctx context.Context, group uint32, from, to id.Drive) error {
 	begin := r.cfg.Now()
 	if err := shardmove.MoveReplica(ctx, r.cfg.Groups, group, from, to, func() bool { return r.acceptsShardsFunc(r.driveSets.Current())(to) }); err != nil {
 		// after a leader change, the new leader takes over the move

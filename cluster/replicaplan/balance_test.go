@@ -1,4 +1,4 @@
-package rebalance
+package replicaplan
 
 import (
 	"context"
@@ -137,27 +137,12 @@ func (v leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) 
 	return nil
 }
 
-func (e *testEnv) driveIDs() (names []id.Drive) {
-	for _, d := range e.layout.View().Drives {
-		names = append(names, d.ID)
-	}
-	return names
-}
-
-// manyGroups reports as many groups as a real cluster has. None of them has data.
-type manyGroups struct{ shardmove.Metadata }
-
-func (manyGroups) Groups() uint32 { return 16 }
-func (m manyGroups) Query(ctx context.Context, _ uint32, q *metapb.Query) (*metapb.Answer, error) {
-	return m.Metadata.Query(ctx, 1, q)
-}
-
-// startLeaders starts a Rebalancer on each of n nodes. Each node leads every nth group.
-func (e *testEnv) startLeaders(r *fakeReplicas, n int) (all []*Rebalancer, stop func()) {
+// startLeaders starts a Manager on each of n nodes. Each node leads every nth group.
+func (e *testEnv) startLeaders(r *fakeReplicas, n int) (all []*Manager, stop func()) {
 	var stops []func()
 	for i := range n {
 		cfg := e.config()
-		cfg.Metadata, cfg.pollInterval = manyGroups{versionedMetadata{e.meta, e.layout}}, 10*time.Second
+		cfg.pollInterval = 10 * time.Second
 		cfg.Groups, cfg.Members = leaderView{r, func(g uint32) bool { return int(g)%n == i }}, r.allMembers
 		b, stop := e.start(cfg)
 		all, stops = append(all, b), append(stops, stop)
@@ -233,7 +218,6 @@ func (e *testEnv) interleavedDriveIDs(nodes int) (names []id.Drive) {
 	return names
 }
 
-// The drives must be retired only after their replicas have moved.
 func TestReplicasLeaveDrainingNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 2)
@@ -247,17 +231,11 @@ func TestReplicasLeaveDrainingNode(t *testing.T) {
 		w.waitFor("Progress counts what is left", func() bool {
 			n := int64(0)
 			for _, b := range nodes {
-				n += b.Progress().Drives[drained[0]].Replicas
+				n += b.Progress().Draining[drained[0]]
 			}
 			return n > 0
 		})
-		w.waitFor("retired", func() bool {
-			retired := w.driveRecord(drained[0]).State == metapb.Drive_RETIRED
-			if retired && r.countsByDrive()[drained[0]] > 0 {
-				t.Fatal("retired with replicas on it")
-			}
-			return retired && w.driveRecord(drained[1]).State == metapb.Drive_RETIRED
-		})
+		w.waitFor("empty", func() bool { return r.countsByDrive()[drained[0]]+r.countsByDrive()[drained[1]] == 0 })
 		if n := r.moveCount(); n < need || n > need+4 { // allow a few extra moves for balancing
 			t.Errorf("%d moves, %d were required", n, need)
 		}
@@ -274,7 +252,7 @@ func TestDegradedGroupKeepsItsMembers(t *testing.T) {
 		_, stop := w.startLeaders(r, 2)
 		defer stop()
 		w.layout.updateDrive(w.driveIDs()[0], func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
-		time.Sleep(time.Hour)
+		time.Sleep(10 * time.Minute) // less than the repair delay
 		for g, members := range r.allMembers(t.Context()) {
 			if r.degraded[g] && !slices.Equal(members, before[g]) || !r.degraded[g] && slices.Contains(members, w.driveIDs()[0]) {
 				t.Errorf("group %d: %v, it had %v", g, members, before[g])
@@ -363,59 +341,9 @@ func TestReplicaMoveNeverReducesSpread(t *testing.T) {
 	}
 }
 
-// A planned move must never target a drive that has a shard of the data or does not accept shards.
-// After the plan is applied, no possible move may remain.
-func TestPlanIsValidForRandomClusters(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 1))
-	w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 5, 3)
-	w.putObjects(20, 20_000)
-	refs := w.refs()
-	for range 2000 {
-		w.layout.update(func(v *cluster.View) {
-			for i := range v.Drives {
-				d := &v.Drives[i]
-				d.State = []metapb.Drive_State{0, 0, 0, 0, metapb.Drive_DRAINING, metapb.Drive_GONE}[rng.IntN(6)]
-				d.Alive, d.Status.ReadOnly = rng.IntN(5) > 0, rng.IntN(8) == 0
-				d.Zone = fmt.Sprint(rng.IntN(3))
-			}
-		})
-		f := shardmove.NewDriveSet(w.layout.View())
-		p := newPlanner(f, f.AcceptsShards)
-		ref := refs[rng.IntN(len(refs))]
-		ref.Drives = slices.Clone(ref.Drives)
-		for i := range ref.Drives { // start from a random placement
-			for d := w.driveIDs()[rng.IntN(15)]; ; d = w.driveIDs()[rng.IntN(15)] {
-				if !slices.Contains(ref.Drives[:i], d) {
-					ref.Drives[i] = d
-					break
-				}
-			}
-		}
-		plan := p.plan(ref)
-		for _, m := range plan.moves {
-			if m.to.IsZero() {
-				continue
-			}
-			if ref.Drives[m.index] != m.from || slices.Contains(ref.Drives, m.to) || !f.AcceptsShards(m.to) || f.Disposition(m.from) == shardmove.Lost {
-				t.Fatalf("%+v of %v", m, ref.Drives)
-			}
-			if slices.Contains(plan.wanted, m.from) {
-				t.Fatalf("a shard is moved off a wanted drive: %+v", m)
-			}
-			ref.Drives[m.index] = m.to
-		}
-		for _, m := range p.plan(ref).moves {
-			if !m.to.IsZero() {
-				t.Fatalf("%+v is left when all was moved", m)
-			}
-		}
-		if plan.missing == 0 && len(plan.moves) == 0 {
-			wanted, _ := placement.Choose(p.staying, ref.Data, len(ref.Drives), ref.Layout.M)
-			for _, d := range ref.Drives {
-				if !slices.Contains(wanted, d) {
-					t.Fatal("the plan is empty, but a shard is misplaced")
-				}
-			}
-		}
+func (e *testEnv) driveIDs() (names []id.Drive) {
+	for _, d := range e.layout.View().Drives {
+		names = append(names, d.ID)
 	}
+	return names
 }

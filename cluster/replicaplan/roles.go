@@ -1,4 +1,4 @@
-package rebalance
+package replicaplan
 
 import (
 	"context"
@@ -132,7 +132,7 @@ const maxConcurrentRoleChanges = 4
 
 // balanceAllRoles calls balanceRoles for each group. It reports whether it made any change, and
 // returns the number of groups that did not have the planned members.
-func (r *Rebalancer) balanceAllRoles(ctx context.Context, groups []*replica.GroupStatus) (changed bool, unbalanced int64) {
+func (r *Manager) balanceAllRoles(ctx context.Context, groups []*replica.GroupStatus) (changed bool, unbalanced int64) {
 	var tasks errgroup.Group
 	var changes, left atomic.Int64
 	tasks.SetLimit(maxConcurrentRoleChanges)
@@ -155,7 +155,7 @@ func (r *Rebalancer) balanceAllRoles(ctx context.Context, groups []*replica.Grou
 
 // rebalanceIfVotersEven immediately applies a group's next membership change if the group has an
 // even number of voters. An even number enlarges the quorum without improving fault tolerance.
-func (r *Rebalancer) rebalanceIfVotersEven(ctx context.Context, group uint32) {
+func (r *Manager) rebalanceIfVotersEven(ctx context.Context, group uint32) {
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		if n := len(shardmove.Voters(&g)); g.Group == group && n > 0 && n%2 == 0 && r.leads(group) {
 			r.balanceRoles(ctx, r.driveSets.Current(), &g)
@@ -165,7 +165,7 @@ func (r *Rebalancer) rebalanceIfVotersEven(ctx context.Context, group uint32) {
 
 // balanceRoles makes at most one change to the members of a group. It reports whether it made a
 // change, and whether the group already had the planned members.
-func (r *Rebalancer) balanceRoles(ctx context.Context, drives *shardmove.DriveSet, g *replica.GroupStatus) (changed, done bool) {
+func (r *Manager) balanceRoles(ctx context.Context, drives *shardmove.DriveSet, g *replica.GroupStatus) (changed, done bool) {
 	step := nextRoleStep(drives, g, r.cfg.Now())
 	if step.drive.IsZero() {
 		return false, step.done

@@ -1,4 +1,4 @@
-package repair
+package replicaplan
 
 import (
 	"cmp"
@@ -10,19 +10,9 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
-	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta/replica"
-	"holdfast/proto/metapb"
 )
-
-// Groups provides access to the metadata groups hosted on this node.
-type Groups interface {
-	shardmove.Groups
-	// LeaderState returns the current term and the applied index of a group that this node leads.
-	// It returns zeros if this node is not the leader.
-	LeaderState(group uint32) (term, applied uint64)
-}
 
 // reopenGracePeriod is how long to wait before moving replicas off a drive that went offline
 // because of an error. If the cause was a corrupt table or log, the node reopens the drive. Moving
@@ -43,9 +33,9 @@ type memberKey struct {
 	raftID uint64
 }
 
-func (r *Repairer) replicaLoop(ctx context.Context) {
+func (r *Manager) repairLoop(ctx context.Context) {
 	since := map[memberKey]time.Time{} // when each member was first found missing
-	for wait.SleepOrWake(ctx, pollInterval, nil) {
+	for wait.SleepOrWake(ctx, repairInterval, nil) {
 		r.repairReplicas(ctx, since)
 	}
 }
@@ -53,46 +43,24 @@ func (r *Repairer) replicaLoop(ctx context.Context) {
 // repairReplicas replaces the missing replicas of the groups that this node leads. It replaces them
 // one at a time, because membership changes are sequential anyway and each new replica requires a
 // snapshot transfer.
-func (r *Repairer) repairReplicas(ctx context.Context, missingSince map[memberKey]time.Time) {
+func (r *Manager) repairReplicas(ctx context.Context, missingSince map[memberKey]time.Time) {
 	missing := r.missingReplicas(ctx)
 	before, now := maps.Clone(missingSince), r.cfg.Now()
 	clear(missingSince)
-	r.markAbandonedDrives(ctx, missing)
 	for _, m := range missing {
 		key := memberKey{m.group, m.RaftID}
 		missingSince[key] = cmp.Or(before[key], now)
 		if r.shouldWaitForReplica(m.Drive, missingSince[key], m.Lost) {
 			continue
 		}
-		if err := r.moveReplica(ctx, m); err != nil && ctx.Err() == nil {
+		if err := r.rebuildReplica(ctx, m); err != nil && ctx.Err() == nil {
 			r.cfg.Logger.Warn("cannot move a metadata replica; will retry", "group", m.group, "drive", m.Drive, "error", err)
 		}
 	}
 }
 
-// markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
-// recovery. The shards and the remaining replicas on those drives are then rebuilt without delay.
-func (r *Repairer) markAbandonedDrives(ctx context.Context, missing []missingReplica) {
-	f, seen := r.driveSet(), map[id.Drive]bool{}
-	for _, m := range missing {
-		d := f.Drive(m.Drive)
-		if !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == shardmove.Lost {
-			continue
-		}
-		seen[d.ID] = true
-		err := shardmove.SetDriveState(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), d.ID, d.State == metapb.Drive_DRAINING, metapb.Drive_GONE, d.State)
-		if err == nil {
-			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
-			r.Wake()
-		} else if !kind.Is(err, kind.Conflict) {
-			r.cfg.Logger.Debug("cannot mark a drive as lost; will retry", "drive", d.ID, "error", err)
-			return
-		}
-	}
-}
-
-func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplica) {
-	f := r.driveSet()
+func (r *Manager) missingReplicas(ctx context.Context) (missing []missingReplica) {
+	f := r.driveSets.Current()
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		for _, m := range g.Members {
 			reason := m.UnavailableReason()
@@ -109,9 +77,9 @@ func (r *Repairer) missingReplicas(ctx context.Context) (missing []missingReplic
 
 // shouldWaitForReplica reports whether to delay replacing the missing replica on drive d, because
 // the replica may still come back.
-func (r *Repairer) shouldWaitForReplica(d id.Drive, missingSince time.Time, lost bool) bool {
+func (r *Manager) shouldWaitForReplica(d id.Drive, missingSince time.Time, lost bool) bool {
 	waited := r.cfg.Now().Sub(missingSince)
-	f := r.driveSet()
+	f := r.driveSets.Current()
 	v := f.Drive(d)
 	switch {
 	case f.Disposition(d) == shardmove.Lost, lost:
@@ -119,18 +87,18 @@ func (r *Repairer) shouldWaitForReplica(d id.Drive, missingSince time.Time, lost
 	case v != nil && v.Local, v != nil && v.Status.Out && nodeAlive(f, v.Node):
 		return waited < reopenGracePeriod // taken offline by an error
 	case f.Alive(d): // The drive is overloaded or its messages are dropped, so a rebuild would not help.
-		return waited < r.repairAfter()
+		return waited < r.cfg.Monitor.RepairAfter()
 	}
-	return r.downtime(d) < r.repairAfter()
+	return r.cfg.Monitor.Downtime(d) < r.cfg.Monitor.RepairAfter()
 }
 
 func nodeAlive(drives *shardmove.DriveSet, n id.Node) bool {
 	return slices.ContainsFunc(drives.View.Nodes, func(v cluster.NodeView) bool { return v.ID == n && v.Alive })
 }
 
-// moveReplica rebuilds a missing replica. It reuses the replica's current drive if that drive is
+// rebuildReplica rebuilds a missing replica. It reuses the replica's current drive if that drive is
 // healthy. Otherwise it chooses a drive that has no replica of the group.
-func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
+func (r *Manager) rebuildReplica(ctx context.Context, m missingReplica) error {
 	groups, to := r.cfg.Groups.Status(ctx).Groups, m.Drive
 	i := slices.IndexFunc(groups, func(g replica.GroupStatus) bool { return g.Group == m.group })
 	if i < 0 || len(groups[i].Members) == 0 {
@@ -139,14 +107,14 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 	// A bug in 0.2.0 could assign two voters to the same drive, although a drive can run only one
 	// of them.
 	votersOnDrive := slices.DeleteFunc(shardmove.Voters(&groups[i]), func(d id.Drive) bool { return d != to })
-	if f := r.driveSet(); len(votersOnDrive) > 1 || !r.reachable(to) || f.Disposition(to) != shardmove.Staying || !f.Alive(to) {
+	if f := r.driveSets.Current(); len(votersOnDrive) > 1 || !r.reachable(to) || f.Disposition(to) != shardmove.Staying || !f.Alive(to) {
 		var ok bool
 		if to, ok = r.replicaTarget(&groups[i], to); !ok {
 			return nil // every healthy drive already has a replica; wait for a new drive
 		}
 	}
 	begin := r.cfg.Now()
-	if err := shardmove.MoveReplica(ctx, r.cfg.Groups, m.group, m.Drive, to, func() bool { return r.reachable(to) && r.driveSet().Alive(to) }); err != nil {
+	if err := shardmove.MoveReplica(ctx, r.cfg.Groups, m.group, m.Drive, to, func() bool { return r.reachable(to) && r.driveSets.Current().Alive(to) }); err != nil {
 		return err
 	}
 	r.cfg.Logger.Info("a metadata replica was rebuilt", "group", m.group, "from", m.Drive, "to", to, "why", m.reason, "took", r.cfg.Now().Sub(begin).Round(time.Millisecond).String())
@@ -156,8 +124,8 @@ func (r *Repairer) moveReplica(ctx context.Context, m missingReplica) error {
 // replicaTarget returns the drive for a new replica. If a previous leader already started creating
 // a replica on some drive, that drive is preferred. Otherwise the result is a drive selected by
 // placement, so that the replica does not have to move again.
-func (r *Repairer) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
-	f := r.driveSet()
+func (r *Manager) replicaTarget(g *replica.GroupStatus, from id.Drive) (id.Drive, bool) {
+	f := r.driveSets.Current()
 	takes := func(d id.Drive) bool { return f.AcceptsReplicas(d) && r.reachable(d) }
 	if learner, begun := shardmove.Learner(g); begun && takes(learner) && !slices.Contains(shardmove.Voters(g), learner) {
 		return learner, true
