@@ -11,11 +11,12 @@ import (
 // reason.
 func allowedGlobals() map[string]string {
 	return map[string]string{
-		"node/drive/kv.tracedLevels":  "Badger reports the compactions of all databases to one process-wide tracer",
-		"node/drive/kv.unixMapper":    "it belongs to package unix, and is changed only during initialization",
-		"cmd/holdfast.version":        "the linker sets it",
-		"internal/vfs.handleCaches":   "the open file limit applies to the whole process",
-		"internal/buffer.quarantines": "it holds only memory, like a sync.Pool, and is empty in production",
+		"node/drive/kv.tracedLevels":        "Badger reports the compactions of all databases to one process-wide tracer",
+		"node/drive/kv.unixMapper":          "it belongs to package unix, and is changed only during initialization",
+		"cmd/holdfast.version":              "the linker sets it",
+		"cluster/shardmove.fingerprintSeed": "it is a hash seed, and never changes",
+		"internal/vfs.handleCaches":         "the open file limit applies to the whole process",
+		"internal/buffer.quarantines":       "it holds only memory, like a sync.Pool, and is empty in production",
 	}
 }
 
