@@ -16,6 +16,7 @@ import (
 	"holdfast/api/permissions"
 	"holdfast/api/s3"
 	"holdfast/cluster"
+	"holdfast/cluster/datacount"
 	"holdfast/cluster/diagnostics"
 	"holdfast/cluster/growth"
 	"holdfast/cluster/jobs"
@@ -404,7 +405,8 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if len(s.cfg.Data) > 0 {
 		operator.FinishDueUpgrade(ctx)
 		runJobs := func(ctx context.Context) {
-			s.jobs.Run(ctx, growthRecorder.Job(), s.backups.Job(), imports.Job(), replication.Job())
+			s.jobs.Run(ctx, growthRecorder.Job(), s.backups.Job(), imports.Job(), replication.Job(),
+				datacount.Job(c.meta, s.directory, c.storage.host))
 		}
 		loops = append(loops, runJobs, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
 	}

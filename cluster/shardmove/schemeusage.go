@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/erasure"
+	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
 
@@ -23,6 +24,20 @@ type SchemeUsage struct {
 	Counted bool
 	// Classes holds the totals of each group, by scheme and size class.
 	Classes []*metapb.SchemeUsage
+	// Shapes describes how the shards of all data are distributed, with one entry per class and
+	// shape. It is complete only if Shaped is set, which requires the protocol level release.Shapes.
+	Shapes []Shape
+	Shaped bool
+}
+
+// Shape describes data whose shards are distributed over nodes and zones in the same way.
+type Shape struct {
+	Scheme erasure.Scheme
+	// PerNode and PerZone hold the number of shards in each node and zone, in descending order. They
+	// omit shards that have no drive.
+	PerNode, PerZone []byte
+	// Drives includes every drive that holds such data, with the location at which it was counted.
+	Drives []fsm.DriveLocation
 }
 
 // Amount is a quantity of data.
@@ -59,9 +74,10 @@ func QuerySchemeUsage(ctx context.Context, m Metadata) (SchemeUsage, error) {
 	if err := tasks.Wait(); err != nil {
 		return SchemeUsage{}, err
 	}
-	total := SchemeUsage{Counted: true}
+	total := SchemeUsage{Counted: true, Shaped: true}
 	for _, g := range groups {
 		total.Counted, total.Classes = total.Counted && g.Counted, append(total.Classes, g.Classes...)
+		total.Shaped, total.Shapes = total.Shaped && g.Shaped, append(total.Shapes, g.Shapes...)
 	}
 	return total, nil
 }
@@ -72,7 +88,16 @@ func QueryGroupSchemeUsage(ctx context.Context, m Metadata, group uint32) (Schem
 	if err != nil {
 		return SchemeUsage{}, fmt.Errorf("shardmove: query the schemes of group %d: %w", group, err)
 	}
-	return SchemeUsage{Counted: a.Counted, Classes: a.SchemeUsage}, nil
+	usage := SchemeUsage{Counted: a.Counted, Classes: a.SchemeUsage, Shaped: a.ShapeIndex.GetCounted()}
+	for _, c := range a.SchemeUsage {
+		var count uint64
+		for _, s := range c.Shapes {
+			count += s.Count
+			usage.Shapes = append(usage.Shapes, Shape{classScheme(c), s.PerNode, s.PerZone, fsm.ShapeDrives(a.ShapeIndex, s)})
+		}
+		usage.Shaped = usage.Shaped && count == c.Count
+	}
+	return usage, nil
 }
 
 func classScheme(u *metapb.SchemeUsage) erasure.Scheme {

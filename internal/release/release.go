@@ -127,6 +127,9 @@ const (
 	// UnmarkedRepairs is the level at which data that only lacks a drive is queued for repair without
 	// a mark, so that the entry can be dropped if the drive returns.
 	UnmarkedRepairs Level = 5
+	// Shapes is the level at which groups count their data records by the distribution of the shards
+	// over nodes and zones.
+	Shapes Level = 5
 )
 
 // The range of levels that this program supports.

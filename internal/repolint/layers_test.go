@@ -32,7 +32,7 @@ func layers() [][]string {
 		{"object"},
 		{"object/ciphertext"},
 		{"cluster/operations", "cluster/broadcast", "cluster/revive"},
-		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/replicaplan", "cluster/lifecycle", "cluster/growth", "cluster/metabackup", "cluster/layout", "cluster/membership"},
+		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/replicaplan", "cluster/lifecycle", "cluster/growth", "cluster/datacount", "cluster/metabackup", "cluster/layout", "cluster/membership"},
 		{"cluster/shardmove", "cluster/outbox"},
 		{"cluster/jobs"},
 		{"cluster"},

@@ -24,11 +24,12 @@ type applier struct {
 	maxRecordBytes  int // maxPartBytes, except in tests
 	// releases counts the Release records that this command has written.
 	releases      uint32
-	manifestBytes int           // bytes of manifests written by updates
-	usageChange   usageDelta    // change to the bucket's usage
-	writers       []writerDelta // changes to per-writer usage
-	schemes       []schemeDelta // changes to the totals by scheme
-	usage         *metapb.Usage // usage before the command; loaded lazily
+	manifestBytes int                // bytes of manifests written by updates
+	usageChange   usageDelta         // change to the bucket's usage
+	writers       []writerDelta      // changes to per-writer usage
+	schemes       []schemeDelta      // changes to the totals by scheme
+	usage         *metapb.Usage      // usage before the command; loaded lazily
+	shapeIndex    *metapb.ShapeIndex // loaded lazily
 }
 
 // Apply applies cmd to the store. index is the command's Raft log index, and becomes the sequence
@@ -86,6 +87,8 @@ func (a *applier) dispatch() (*metapb.Result, error) {
 		return a.swapLayout(op.SwapLayout)
 	case *metapb.Command_CountData:
 		return a.countData()
+	case *metapb.Command_LocateDrives:
+		return a.locateDrives(op.LocateDrives)
 	case *metapb.Command_AckGarbage:
 		return a.ackGarbage(op.AckGarbage)
 	case *metapb.Command_AckRepair:

@@ -104,7 +104,7 @@ func (a *applier) addData(dataID []byte, p *metapb.Placement) error {
 	if err := saveRecord(a.s, dataKey(dataID), rec); err != nil {
 		return err
 	}
-	if err := a.trackScheme(dataID, p.Layout, 1); err != nil {
+	if err := a.trackData(dataID, rec, 1); err != nil {
 		return err
 	}
 	if !missing {
@@ -150,7 +150,7 @@ func (a *applier) dropRef(dataID []byte) error {
 	if err := a.s.Delete(dataKey(dataID)); err != nil {
 		return err
 	}
-	if err := a.trackScheme(dataID, p.Layout, -1); err != nil {
+	if err := a.trackData(dataID, p, -1); err != nil {
 		return err
 	}
 	if err := saveRecord(a.s, garbageKey(dataID), &metapb.Garbage{Placement: p, SinceMs: a.cmd.NowMs}); err != nil {
@@ -186,7 +186,7 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 	if len(c.Swaps) > maxShards {
 		return nil, reject(kind.InvalidArgument, "more swaps than shards")
 	}
-	missing := false
+	old, missing := &metapb.Placement{Layout: p.Layout, Drives: slices.Clone(p.Drives)}, false
 	for _, w := range c.Swaps {
 		switch {
 		case int64(w.Index) >= int64(len(p.Drives)) || len(w.To) != 0 && len(w.To) != id.Size:
@@ -200,6 +200,12 @@ func (a *applier) swapDrives(c *metapb.SwapDrives) (*metapb.Result, error) {
 		}
 	}
 	if err := saveRecord(a.s, dataKey(c.DataId), p); err != nil {
+		return nil, err
+	}
+	if err := a.trackShape(c.DataId, old, -1); err != nil {
+		return nil, err
+	}
+	if err := a.trackShape(c.DataId, p, 1); err != nil {
 		return nil, err
 	}
 	if missing {

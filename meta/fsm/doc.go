@@ -38,6 +38,8 @@
 //	| 'K' | k (1) | m (1) | size class (1)      | SchemeUsage: totals of the 'd' records      |
 //	| 'k' |                                     | last data ID that the totals cover, or 01   |
 //	|     |                                     | if they cover all; absent if none           |
+//	| 'H' |                                     | ShapeIndex: drive locations, and the cursor |
+//	|     |                                     | of the shapes in the 'K' records            |
 //	| 'r' | data ID (16)                        | repair queue entry: the raft index (8) of   |
 //	|     |                                     | the command that queued it, or 01           |
 //	| 'U' | BUCKET                              | Usage: objects, versions, bytes, quota      |
@@ -92,7 +94,8 @@
 //     transaction with 16 MiB memtables. Excess work goes into Release records. Each later command
 //     processes one batch of them, and AckGarbage processes several, even if it lists no data.
 //  8. References are added before any are dropped.
-//  9. The 'K' records hold the totals of exactly the data records up to the 'k' cursor.
+//  9. The 'K' records hold the totals of exactly the data records up to the 'k' cursor. Their shapes
+//     count only records up to the 'H' cursor, which advances only after the totals are complete.
 //
 // # Object lock
 //

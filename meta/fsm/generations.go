@@ -101,10 +101,10 @@ func (a *applier) swapLayout(c *metapb.SwapLayout) (*metapb.Result, error) {
 	if err := saveRecord(a.s, supersededKey(c.DataId, old.Layout.Generation), garbage); err != nil {
 		return nil, err
 	}
-	if err := a.trackScheme(c.DataId, old.Layout, -1); err != nil {
+	if err := a.trackData(c.DataId, old, -1); err != nil {
 		return nil, err
 	}
-	if err := a.trackScheme(c.DataId, layout, 1); err != nil {
+	if err := a.trackData(c.DataId, c.Placement, 1); err != nil {
 		return nil, err
 	}
 	// A queued repair applies only to the old shards.

@@ -41,6 +41,7 @@ const (
 	tableEventCount  = 'E' // → number of outboxes with events
 	tableSchemeUsage = 'K' // k, m, size class → SchemeUsage
 	tableCountCursor = 'k' // → last data ID that the SchemeUsage records cover, or a mark for all
+	tableShapeIndex  = 'H' // → ShapeIndex
 	sequenceLen      = 8
 	bucketTableLen   = 1 + id.Size
 )

@@ -25,6 +25,7 @@ type schemeDelta struct {
 	k, m, class  uint32
 	count, bytes int64
 	first        []byte // lowest data ID added
+	shapes       []shapeDelta
 }
 
 // loadCountCursor returns the last data ID that has been counted, or nil if there is none. If done
@@ -42,34 +43,43 @@ func loadCountCursor(r Reader) (cursor []byte, done bool, err error) {
 	return bytes.Clone(b), false, nil
 }
 
-// trackScheme records that a data record with layout l was added (sign 1) or removed (sign -1). It
-// ignores records that CountData has not reached yet.
-func (a *applier) trackScheme(dataID []byte, l *metapb.Layout, sign int64) error {
+// trackData records that a data record was added (sign 1) or removed (sign -1). It ignores records
+// that CountData has not reached yet.
+func (a *applier) trackData(dataID []byte, p *metapb.Placement, sign int64) error {
 	cursor, done, err := loadCountCursor(a.s)
-	if err == nil && (done || bytes.Compare(dataID, cursor) <= 0) {
-		a.addSchemeDelta(dataID, l, sign)
+	if err != nil || !done && bytes.Compare(dataID, cursor) > 0 {
+		return err
 	}
-	return err
+	a.addSchemeDelta(dataID, p.Layout, sign)
+	return a.trackShape(dataID, p, sign)
 }
 
-func (a *applier) addSchemeDelta(dataID []byte, l *metapb.Layout, sign int64) {
-	k, m, length := l.GetK(), l.GetM(), int64(l.GetLength())
-	class := uint32(erasure.SizeClass(length))
+// schemeDeltaFor returns the command's change to the SchemeUsage record that covers layout l.
+func (a *applier) schemeDeltaFor(l *metapb.Layout) *schemeDelta {
+	k, m, class := l.GetK(), l.GetM(), uint32(erasure.SizeClass(int64(l.GetLength())))
 	i := slices.IndexFunc(a.schemes, func(d schemeDelta) bool { return d.k == k && d.m == m && d.class == class })
 	if i < 0 {
 		i, a.schemes = len(a.schemes), append(a.schemes, schemeDelta{k: k, m: m, class: class})
 	}
-	d := &a.schemes[i]
-	d.count, d.bytes = d.count+sign, d.bytes+sign*length
+	return &a.schemes[i]
+}
+
+func (a *applier) addSchemeDelta(dataID []byte, l *metapb.Layout, sign int64) {
+	d := a.schemeDeltaFor(l)
+	d.count, d.bytes = d.count+sign, d.bytes+sign*int64(l.GetLength())
 	if sign > 0 && (d.first == nil || bytes.Compare(dataID, d.first) < 0) {
 		d.first = bytes.Clone(dataID)
 	}
 }
 
+func schemeUsageKey(k, m, class uint32) []byte {
+	return []byte{tableSchemeUsage, byte(k), byte(m), byte(class)}
+}
+
 // saveSchemeUsage writes the command's changes to the totals.
 func (a *applier) saveSchemeUsage() error {
 	for _, d := range a.schemes {
-		key := []byte{tableSchemeUsage, byte(d.k), byte(d.m), byte(d.class)}
+		key := schemeUsageKey(d.k, d.m, d.class)
 		u := &metapb.SchemeUsage{}
 		if _, err := loadRecord(a.s, key, "scheme usage", u); err != nil {
 			return err
@@ -86,6 +96,7 @@ func (a *applier) saveSchemeUsage() error {
 		if d.first != nil && (u.FirstDataId == nil || bytes.Compare(d.first, u.FirstDataId) < 0) {
 			u.FirstDataId = d.first
 		}
+		u.Shapes = applyShapeDeltas(u.Shapes, d.shapes)
 		if err := saveRecord(a.s, key, u); err != nil {
 			return err
 		}
@@ -93,13 +104,34 @@ func (a *applier) saveSchemeUsage() error {
 	return nil
 }
 
-// countData adds the next countBatch data records to the totals.
+// countData adds the next countBatch data records to the totals or, if the totals are complete, to
+// the shapes.
 func (a *applier) countData() (*metapb.Result, error) {
 	cursor, done, err := loadCountCursor(a.s)
-	if err != nil || done {
-		return &metapb.Result{Counted: true}, err
+	if err != nil {
+		return nil, err
 	}
-	more, err := scanTable(a.s, tableData, nil, cursor, countBatch, func(key, value []byte, fits bool) (bool, error) {
+	if done {
+		return a.countShapes()
+	}
+	cursor, more, err := a.visitCountBatch(cursor, func(dataID []byte, p *metapb.Placement) { a.addSchemeDelta(dataID, p.Layout, 1) })
+	if err != nil {
+		return nil, err
+	}
+	if !more {
+		cursor = markValue
+	}
+	index, err := a.loadShapeIndex()
+	if err != nil {
+		return nil, err
+	}
+	return &metapb.Result{Counted: !more && len(index.Drives) == 0}, a.s.Set([]byte{tableCountCursor}, cursor)
+}
+
+// visitCountBatch calls visit for up to countBatch data records after the cursor. It returns the new
+// cursor, and reports whether more records follow.
+func (a *applier) visitCountBatch(cursor []byte, visit func(dataID []byte, p *metapb.Placement)) (last []byte, more bool, err error) {
+	more, err = scanTable(a.s, tableData, nil, cursor, countBatch, func(key, value []byte, fits bool) (bool, error) {
 		if !fits {
 			return true, nil
 		}
@@ -107,17 +139,11 @@ func (a *applier) countData() (*metapb.Result, error) {
 		if err := proto.Unmarshal(value, p); err != nil || len(key) != id.Size {
 			return false, corruptionError("data record", err)
 		}
-		a.addSchemeDelta(key, p.Layout, 1)
-		cursor = append(cursor[:0], key...)
+		visit(key, p)
+		last = append(last[:0], key...)
 		return true, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	if !more {
-		cursor = markValue
-	}
-	return &metapb.Result{Counted: !more}, a.s.Set([]byte{tableCountCursor}, cursor)
+	return last, more, err
 }
 
 // getSchemeUsage returns the totals by scheme and size class. They fit in one page, because a
@@ -127,7 +153,14 @@ func getSchemeUsage(r Reader) (*metapb.Answer, error) {
 	if err != nil {
 		return nil, err
 	}
-	a := &metapb.Answer{Counted: done}
+	a, index := &metapb.Answer{Counted: done}, &metapb.ShapeIndex{}
+	located, err := loadRecord(r, []byte{tableShapeIndex}, "shape index", index)
+	if err != nil {
+		return nil, err
+	}
+	if located {
+		a.ShapeIndex = index
+	}
 	_, err = scanTable(r, tableSchemeUsage, nil, nil, maxPage, func(_, value []byte, _ bool) (bool, error) {
 		u := &metapb.SchemeUsage{}
 		if err := proto.Unmarshal(value, u); err != nil {

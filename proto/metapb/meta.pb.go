@@ -440,7 +440,7 @@ func (x Bucket_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Bucket_State.Descriptor instead.
 func (Bucket_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45, 0}
+	return file_meta_proto_rawDescGZIP(), []int{46, 0}
 }
 
 // A GONE drive is lost or replaced, but records may still reference it. A RETIRED drive is no
@@ -494,7 +494,7 @@ func (x Drive_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Drive_State.Descriptor instead.
 func (Drive_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46, 0}
+	return file_meta_proto_rawDescGZIP(), []int{47, 0}
 }
 
 type Node_State int32
@@ -543,7 +543,7 @@ func (x Node_State) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Node_State.Descriptor instead.
 func (Node_State) EnumDescriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47, 0}
+	return file_meta_proto_rawDescGZIP(), []int{48, 0}
 }
 
 // Layout is the erasure coding scheme and geometry of a series of stripes. See package erasure.
@@ -1726,6 +1726,7 @@ type Command struct {
 	//	*Command_SwapLayout
 	//	*Command_CountData
 	//	*Command_FenceKeys
+	//	*Command_LocateDrives
 	//	*Command_CreateBucket
 	//	*Command_MarkBucket
 	//	*Command_DeleteBucket
@@ -1988,6 +1989,15 @@ func (x *Command) GetFenceKeys() *FenceKeys {
 	return nil
 }
 
+func (x *Command) GetLocateDrives() *LocateDrives {
+	if x != nil {
+		if x, ok := x.Op.(*Command_LocateDrives); ok {
+			return x.LocateDrives
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetCreateBucket() *CreateBucket {
 	if x != nil {
 		if x, ok := x.Op.(*Command_CreateBucket); ok {
@@ -2197,6 +2207,10 @@ type Command_FenceKeys struct {
 	FenceKeys *FenceKeys `protobuf:"bytes,73,opt,name=fence_keys,json=fenceKeys,proto3,oneof"`
 }
 
+type Command_LocateDrives struct {
+	LocateDrives *LocateDrives `protobuf:"bytes,74,opt,name=locate_drives,json=locateDrives,proto3,oneof"`
+}
+
 type Command_CreateBucket struct {
 	// system group only
 	CreateBucket *CreateBucket `protobuf:"bytes,40,opt,name=create_bucket,json=createBucket,proto3,oneof"`
@@ -2289,6 +2303,8 @@ func (*Command_SwapLayout) isCommand_Op() {}
 func (*Command_CountData) isCommand_Op() {}
 
 func (*Command_FenceKeys) isCommand_Op() {}
+
+func (*Command_LocateDrives) isCommand_Op() {}
 
 func (*Command_CreateBucket) isCommand_Op() {}
 
@@ -3400,8 +3416,8 @@ func (x *SwapLayout) GetPlacement() *Placement {
 	return nil
 }
 
-// CountData adds the next batch of data records to the group's SchemeUsage totals. Requires
-// protocol level 4.
+// CountData adds the next batch of data records to the group's SchemeUsage totals or, once those are
+// complete, to their shapes. Requires protocol level 4.
 type CountData struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -3438,6 +3454,52 @@ func (*CountData) Descriptor() ([]byte, []int) {
 	return file_meta_proto_rawDescGZIP(), []int{24}
 }
 
+// LocateDrives adds drives to the group's ShapeIndex, or updates their locations. If a location
+// changes, the shapes are discarded and must be counted again. Requires protocol level 5.
+type LocateDrives struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Drives        []byte                 `protobuf:"bytes,1,opt,name=drives,proto3" json:"drives,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LocateDrives) Reset() {
+	*x = LocateDrives{}
+	mi := &file_meta_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LocateDrives) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LocateDrives) ProtoMessage() {}
+
+func (x *LocateDrives) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LocateDrives.ProtoReflect.Descriptor instead.
+func (*LocateDrives) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *LocateDrives) GetDrives() []byte {
+	if x != nil {
+		return x.Drives
+	}
+	return nil
+}
+
 type AckGarbage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	DataIds       [][]byte               `protobuf:"bytes,1,rep,name=data_ids,json=dataIds,proto3" json:"data_ids,omitempty"`
@@ -3447,7 +3509,7 @@ type AckGarbage struct {
 
 func (x *AckGarbage) Reset() {
 	*x = AckGarbage{}
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3459,7 +3521,7 @@ func (x *AckGarbage) String() string {
 func (*AckGarbage) ProtoMessage() {}
 
 func (x *AckGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[25]
+	mi := &file_meta_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3472,7 +3534,7 @@ func (x *AckGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckGarbage.ProtoReflect.Descriptor instead.
 func (*AckGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{25}
+	return file_meta_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AckGarbage) GetDataIds() [][]byte {
@@ -3494,7 +3556,7 @@ type AckRepair struct {
 
 func (x *AckRepair) Reset() {
 	*x = AckRepair{}
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3506,7 +3568,7 @@ func (x *AckRepair) String() string {
 func (*AckRepair) ProtoMessage() {}
 
 func (x *AckRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[26]
+	mi := &file_meta_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3519,7 +3581,7 @@ func (x *AckRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckRepair.ProtoReflect.Descriptor instead.
 func (*AckRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{26}
+	return file_meta_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *AckRepair) GetDataIds() [][]byte {
@@ -3547,7 +3609,7 @@ type QueueRepair struct {
 
 func (x *QueueRepair) Reset() {
 	*x = QueueRepair{}
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3559,7 +3621,7 @@ func (x *QueueRepair) String() string {
 func (*QueueRepair) ProtoMessage() {}
 
 func (x *QueueRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[27]
+	mi := &file_meta_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3572,7 +3634,7 @@ func (x *QueueRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QueueRepair.ProtoReflect.Descriptor instead.
 func (*QueueRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{27}
+	return file_meta_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *QueueRepair) GetDataIds() [][]byte {
@@ -3609,7 +3671,7 @@ type CloseBucket struct {
 
 func (x *CloseBucket) Reset() {
 	*x = CloseBucket{}
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3621,7 +3683,7 @@ func (x *CloseBucket) String() string {
 func (*CloseBucket) ProtoMessage() {}
 
 func (x *CloseBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[28]
+	mi := &file_meta_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3634,7 +3696,7 @@ func (x *CloseBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseBucket.ProtoReflect.Descriptor instead.
 func (*CloseBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{28}
+	return file_meta_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CloseBucket) GetKeepUploads() bool {
@@ -3661,7 +3723,7 @@ type OpenBucket struct {
 
 func (x *OpenBucket) Reset() {
 	*x = OpenBucket{}
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3673,7 +3735,7 @@ func (x *OpenBucket) String() string {
 func (*OpenBucket) ProtoMessage() {}
 
 func (x *OpenBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[29]
+	mi := &file_meta_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3686,7 +3748,7 @@ func (x *OpenBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenBucket.ProtoReflect.Descriptor instead.
 func (*OpenBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{29}
+	return file_meta_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *OpenBucket) GetTurn() uint64 {
@@ -3706,7 +3768,7 @@ type CreateBucket struct {
 
 func (x *CreateBucket) Reset() {
 	*x = CreateBucket{}
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3718,7 +3780,7 @@ func (x *CreateBucket) String() string {
 func (*CreateBucket) ProtoMessage() {}
 
 func (x *CreateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[30]
+	mi := &file_meta_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3731,7 +3793,7 @@ func (x *CreateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateBucket.ProtoReflect.Descriptor instead.
 func (*CreateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{30}
+	return file_meta_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *CreateBucket) GetBucket() *Bucket {
@@ -3765,7 +3827,7 @@ type MarkBucket struct {
 
 func (x *MarkBucket) Reset() {
 	*x = MarkBucket{}
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3777,7 +3839,7 @@ func (x *MarkBucket) String() string {
 func (*MarkBucket) ProtoMessage() {}
 
 func (x *MarkBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[31]
+	mi := &file_meta_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3790,7 +3852,7 @@ func (x *MarkBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkBucket.ProtoReflect.Descriptor instead.
 func (*MarkBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{31}
+	return file_meta_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *MarkBucket) GetName() string {
@@ -3831,7 +3893,7 @@ type DeleteBucket struct {
 
 func (x *DeleteBucket) Reset() {
 	*x = DeleteBucket{}
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3843,7 +3905,7 @@ func (x *DeleteBucket) String() string {
 func (*DeleteBucket) ProtoMessage() {}
 
 func (x *DeleteBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[32]
+	mi := &file_meta_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3856,7 +3918,7 @@ func (x *DeleteBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBucket.ProtoReflect.Descriptor instead.
 func (*DeleteBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{32}
+	return file_meta_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DeleteBucket) GetName() string {
@@ -3888,7 +3950,7 @@ type PutDrive struct {
 
 func (x *PutDrive) Reset() {
 	*x = PutDrive{}
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +3962,7 @@ func (x *PutDrive) String() string {
 func (*PutDrive) ProtoMessage() {}
 
 func (x *PutDrive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[33]
+	mi := &file_meta_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +3975,7 @@ func (x *PutDrive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDrive.ProtoReflect.Descriptor instead.
 func (*PutDrive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{33}
+	return file_meta_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *PutDrive) GetDrive() *Drive {
@@ -3964,7 +4026,7 @@ type PutNode struct {
 
 func (x *PutNode) Reset() {
 	*x = PutNode{}
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4038,7 @@ func (x *PutNode) String() string {
 func (*PutNode) ProtoMessage() {}
 
 func (x *PutNode) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[34]
+	mi := &file_meta_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4051,7 @@ func (x *PutNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutNode.ProtoReflect.Descriptor instead.
 func (*PutNode) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{34}
+	return file_meta_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *PutNode) GetNode() *Node {
@@ -4037,7 +4099,7 @@ type PutSettings struct {
 
 func (x *PutSettings) Reset() {
 	*x = PutSettings{}
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4111,7 @@ func (x *PutSettings) String() string {
 func (*PutSettings) ProtoMessage() {}
 
 func (x *PutSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[35]
+	mi := &file_meta_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4124,7 @@ func (x *PutSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSettings.ProtoReflect.Descriptor instead.
 func (*PutSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{35}
+	return file_meta_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *PutSettings) GetSettings() *Settings {
@@ -4094,7 +4156,7 @@ type GrantQuota struct {
 
 func (x *GrantQuota) Reset() {
 	*x = GrantQuota{}
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4168,7 @@ func (x *GrantQuota) String() string {
 func (*GrantQuota) ProtoMessage() {}
 
 func (x *GrantQuota) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[36]
+	mi := &file_meta_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4181,7 @@ func (x *GrantQuota) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GrantQuota.ProtoReflect.Descriptor instead.
 func (*GrantQuota) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{36}
+	return file_meta_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *GrantQuota) GetQuotaRevision() uint64 {
@@ -4169,7 +4231,7 @@ type FenceKeys struct {
 
 func (x *FenceKeys) Reset() {
 	*x = FenceKeys{}
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4181,7 +4243,7 @@ func (x *FenceKeys) String() string {
 func (*FenceKeys) ProtoMessage() {}
 
 func (x *FenceKeys) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[37]
+	mi := &file_meta_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4194,7 +4256,7 @@ func (x *FenceKeys) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceKeys.ProtoReflect.Descriptor instead.
 func (*FenceKeys) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{37}
+	return file_meta_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *FenceKeys) GetRevision() uint64 {
@@ -4213,7 +4275,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4225,7 +4287,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[38]
+	mi := &file_meta_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4238,7 +4300,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{38}
+	return file_meta_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *InitCluster) GetCluster() *Cluster {
@@ -4260,7 +4322,7 @@ type SetLevel struct {
 
 func (x *SetLevel) Reset() {
 	*x = SetLevel{}
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4272,7 +4334,7 @@ func (x *SetLevel) String() string {
 func (*SetLevel) ProtoMessage() {}
 
 func (x *SetLevel) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[39]
+	mi := &file_meta_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4285,7 +4347,7 @@ func (x *SetLevel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLevel.ProtoReflect.Descriptor instead.
 func (*SetLevel) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{39}
+	return file_meta_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SetLevel) GetLevel() uint32 {
@@ -4315,7 +4377,7 @@ type SetScheme struct {
 
 func (x *SetScheme) Reset() {
 	*x = SetScheme{}
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4327,7 +4389,7 @@ func (x *SetScheme) String() string {
 func (*SetScheme) ProtoMessage() {}
 
 func (x *SetScheme) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[40]
+	mi := &file_meta_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4340,7 +4402,7 @@ func (x *SetScheme) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetScheme.ProtoReflect.Descriptor instead.
 func (*SetScheme) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{40}
+	return file_meta_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SetScheme) GetK() uint32 {
@@ -4382,7 +4444,7 @@ type UpdateBucket struct {
 
 func (x *UpdateBucket) Reset() {
 	*x = UpdateBucket{}
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4394,7 +4456,7 @@ func (x *UpdateBucket) String() string {
 func (*UpdateBucket) ProtoMessage() {}
 
 func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[41]
+	mi := &file_meta_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4407,7 +4469,7 @@ func (x *UpdateBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateBucket.ProtoReflect.Descriptor instead.
 func (*UpdateBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{41}
+	return file_meta_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *UpdateBucket) GetName() string {
@@ -4469,7 +4531,7 @@ type PutDocuments struct {
 
 func (x *PutDocuments) Reset() {
 	*x = PutDocuments{}
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4481,7 +4543,7 @@ func (x *PutDocuments) String() string {
 func (*PutDocuments) ProtoMessage() {}
 
 func (x *PutDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[42]
+	mi := &file_meta_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4494,7 +4556,7 @@ func (x *PutDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutDocuments.ProtoReflect.Descriptor instead.
 func (*PutDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{42}
+	return file_meta_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *PutDocuments) GetChanges() []*DocumentChange {
@@ -4518,7 +4580,7 @@ type DocumentChange struct {
 
 func (x *DocumentChange) Reset() {
 	*x = DocumentChange{}
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4592,7 @@ func (x *DocumentChange) String() string {
 func (*DocumentChange) ProtoMessage() {}
 
 func (x *DocumentChange) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[43]
+	mi := &file_meta_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4605,7 @@ func (x *DocumentChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DocumentChange.ProtoReflect.Descriptor instead.
 func (*DocumentChange) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{43}
+	return file_meta_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *DocumentChange) GetCollection() string {
@@ -4601,7 +4663,7 @@ type Document struct {
 
 func (x *Document) Reset() {
 	*x = Document{}
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4675,7 @@ func (x *Document) String() string {
 func (*Document) ProtoMessage() {}
 
 func (x *Document) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[44]
+	mi := &file_meta_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4688,7 @@ func (x *Document) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Document.ProtoReflect.Descriptor instead.
 func (*Document) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{44}
+	return file_meta_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Document) GetCollection() string {
@@ -4679,7 +4741,7 @@ type Bucket struct {
 
 func (x *Bucket) Reset() {
 	*x = Bucket{}
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4691,7 +4753,7 @@ func (x *Bucket) String() string {
 func (*Bucket) ProtoMessage() {}
 
 func (x *Bucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[45]
+	mi := &file_meta_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4704,7 +4766,7 @@ func (x *Bucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Bucket.ProtoReflect.Descriptor instead.
 func (*Bucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{45}
+	return file_meta_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Bucket) GetName() string {
@@ -4801,7 +4863,7 @@ type Drive struct {
 
 func (x *Drive) Reset() {
 	*x = Drive{}
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4813,7 +4875,7 @@ func (x *Drive) String() string {
 func (*Drive) ProtoMessage() {}
 
 func (x *Drive) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[46]
+	mi := &file_meta_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4826,7 +4888,7 @@ func (x *Drive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drive.ProtoReflect.Descriptor instead.
 func (*Drive) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{46}
+	return file_meta_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Drive) GetId() []byte {
@@ -4914,7 +4976,7 @@ type Node struct {
 
 func (x *Node) Reset() {
 	*x = Node{}
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4926,7 +4988,7 @@ func (x *Node) String() string {
 func (*Node) ProtoMessage() {}
 
 func (x *Node) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[47]
+	mi := &file_meta_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4939,7 +5001,7 @@ func (x *Node) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Node.ProtoReflect.Descriptor instead.
 func (*Node) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{47}
+	return file_meta_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Node) GetId() []byte {
@@ -5049,7 +5111,7 @@ type Settings struct {
 
 func (x *Settings) Reset() {
 	*x = Settings{}
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5061,7 +5123,7 @@ func (x *Settings) String() string {
 func (*Settings) ProtoMessage() {}
 
 func (x *Settings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[48]
+	mi := &file_meta_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5074,7 +5136,7 @@ func (x *Settings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Settings.ProtoReflect.Descriptor instead.
 func (*Settings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{48}
+	return file_meta_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Settings) GetRebalancePaused() bool {
@@ -5142,7 +5204,7 @@ type ClusterLayout struct {
 
 func (x *ClusterLayout) Reset() {
 	*x = ClusterLayout{}
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5154,7 +5216,7 @@ func (x *ClusterLayout) String() string {
 func (*ClusterLayout) ProtoMessage() {}
 
 func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[49]
+	mi := &file_meta_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5167,7 +5229,7 @@ func (x *ClusterLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterLayout.ProtoReflect.Descriptor instead.
 func (*ClusterLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{49}
+	return file_meta_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ClusterLayout) GetVersion() uint64 {
@@ -5220,7 +5282,7 @@ type Cluster struct {
 
 func (x *Cluster) Reset() {
 	*x = Cluster{}
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5232,7 +5294,7 @@ func (x *Cluster) String() string {
 func (*Cluster) ProtoMessage() {}
 
 func (x *Cluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[50]
+	mi := &file_meta_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5245,7 +5307,7 @@ func (x *Cluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cluster.ProtoReflect.Descriptor instead.
 func (*Cluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{50}
+	return file_meta_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Cluster) GetId() []byte {
@@ -5323,7 +5385,7 @@ type Result struct {
 
 func (x *Result) Reset() {
 	*x = Result{}
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5335,7 +5397,7 @@ func (x *Result) String() string {
 func (*Result) ProtoMessage() {}
 
 func (x *Result) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[51]
+	mi := &file_meta_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5348,7 +5410,7 @@ func (x *Result) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Result.ProtoReflect.Descriptor instead.
 func (*Result) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{51}
+	return file_meta_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *Result) GetKind() uint32 {
@@ -5476,7 +5538,7 @@ type Current struct {
 
 func (x *Current) Reset() {
 	*x = Current{}
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5488,7 +5550,7 @@ func (x *Current) String() string {
 func (*Current) ProtoMessage() {}
 
 func (x *Current) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[52]
+	mi := &file_meta_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5501,7 +5563,7 @@ func (x *Current) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Current.ProtoReflect.Descriptor instead.
 func (*Current) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{52}
+	return file_meta_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Current) GetVersionId() []byte {
@@ -5648,7 +5710,7 @@ type Usage struct {
 
 func (x *Usage) Reset() {
 	*x = Usage{}
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5660,7 +5722,7 @@ func (x *Usage) String() string {
 func (*Usage) ProtoMessage() {}
 
 func (x *Usage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[53]
+	mi := &file_meta_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5673,7 +5735,7 @@ func (x *Usage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Usage.ProtoReflect.Descriptor instead.
 func (*Usage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{53}
+	return file_meta_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Usage) GetObjects() uint64 {
@@ -5736,7 +5798,7 @@ type WriterUsage struct {
 
 func (x *WriterUsage) Reset() {
 	*x = WriterUsage{}
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5748,7 +5810,7 @@ func (x *WriterUsage) String() string {
 func (*WriterUsage) ProtoMessage() {}
 
 func (x *WriterUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[54]
+	mi := &file_meta_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5761,7 +5823,7 @@ func (x *WriterUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriterUsage.ProtoReflect.Descriptor instead.
 func (*WriterUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{54}
+	return file_meta_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *WriterUsage) GetWriter() string {
@@ -5790,7 +5852,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5802,7 +5864,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[55]
+	mi := &file_meta_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5815,7 +5877,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{55}
+	return file_meta_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Release) GetDataIds() []byte {
@@ -5848,13 +5910,14 @@ type SchemeUsage struct {
 	Count         uint64                 `protobuf:"varint,4,opt,name=count,proto3" json:"count,omitempty"`
 	Bytes         uint64                 `protobuf:"varint,5,opt,name=bytes,proto3" json:"bytes,omitempty"`                                 // sum of Layout.length
 	FirstDataId   []byte                 `protobuf:"bytes,6,opt,name=first_data_id,json=firstDataId,proto3" json:"first_data_id,omitempty"` // none of the records has a lower data ID
+	Shapes        []*Shape               `protobuf:"bytes,7,rep,name=shapes,proto3" json:"shapes,omitempty"`                                // protocol level 5; complete if their counts add up to count
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SchemeUsage) Reset() {
 	*x = SchemeUsage{}
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5866,7 +5929,7 @@ func (x *SchemeUsage) String() string {
 func (*SchemeUsage) ProtoMessage() {}
 
 func (x *SchemeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[56]
+	mi := &file_meta_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5879,7 +5942,7 @@ func (x *SchemeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemeUsage.ProtoReflect.Descriptor instead.
 func (*SchemeUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{56}
+	return file_meta_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SchemeUsage) GetK() uint32 {
@@ -5924,6 +5987,148 @@ func (x *SchemeUsage) GetFirstDataId() []byte {
 	return nil
 }
 
+func (x *SchemeUsage) GetShapes() []*Shape {
+	if x != nil {
+		return x.Shapes
+	}
+	return nil
+}
+
+// Shape counts the data records whose shards are distributed in the same way. Shards without a
+// drive are omitted from both lists.
+type Shape struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	PerNode []byte                 `protobuf:"bytes,1,opt,name=per_node,json=perNode,proto3" json:"per_node,omitempty"` // number of shards on each node, one byte each, in descending order
+	PerZone []byte                 `protobuf:"bytes,2,opt,name=per_zone,json=perZone,proto3" json:"per_zone,omitempty"` // the same for zones
+	Count   uint64                 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// Bitmap of positions in ShapeIndex.drives, lowest bit first. It includes every drive that one of
+	// the records references. Bits are cleared only when count reaches 0.
+	Drives        []byte `protobuf:"bytes,4,opt,name=drives,proto3" json:"drives,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Shape) Reset() {
+	*x = Shape{}
+	mi := &file_meta_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Shape) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Shape) ProtoMessage() {}
+
+func (x *Shape) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Shape.ProtoReflect.Descriptor instead.
+func (*Shape) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Shape) GetPerNode() []byte {
+	if x != nil {
+		return x.PerNode
+	}
+	return nil
+}
+
+func (x *Shape) GetPerZone() []byte {
+	if x != nil {
+		return x.PerZone
+	}
+	return nil
+}
+
+func (x *Shape) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Shape) GetDrives() []byte {
+	if x != nil {
+		return x.Drives
+	}
+	return nil
+}
+
+// ShapeIndex holds what a group needs to count its data records by shape. Protocol level 5.
+type ShapeIndex struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 32 bytes per drive: its ID, and hashes of its node (8) and zone (8), which are zero if unknown.
+	// Drives are only appended.
+	Drives        []byte `protobuf:"bytes,1,opt,name=drives,proto3" json:"drives,omitempty"`
+	Cursor        []byte `protobuf:"bytes,2,opt,name=cursor,proto3" json:"cursor,omitempty"`    // last data ID that the shapes cover
+	Counted       bool   `protobuf:"varint,3,opt,name=counted,proto3" json:"counted,omitempty"` // the shapes cover all data records
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ShapeIndex) Reset() {
+	*x = ShapeIndex{}
+	mi := &file_meta_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ShapeIndex) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ShapeIndex) ProtoMessage() {}
+
+func (x *ShapeIndex) ProtoReflect() protoreflect.Message {
+	mi := &file_meta_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ShapeIndex.ProtoReflect.Descriptor instead.
+func (*ShapeIndex) Descriptor() ([]byte, []int) {
+	return file_meta_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *ShapeIndex) GetDrives() []byte {
+	if x != nil {
+		return x.Drives
+	}
+	return nil
+}
+
+func (x *ShapeIndex) GetCursor() []byte {
+	if x != nil {
+		return x.Cursor
+	}
+	return nil
+}
+
+func (x *ShapeIndex) GetCounted() bool {
+	if x != nil {
+		return x.Counted
+	}
+	return false
+}
+
 // Garbage holds the placement of shards that are no longer referenced.
 type Garbage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5935,7 +6140,7 @@ type Garbage struct {
 
 func (x *Garbage) Reset() {
 	*x = Garbage{}
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5947,7 +6152,7 @@ func (x *Garbage) String() string {
 func (*Garbage) ProtoMessage() {}
 
 func (x *Garbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[57]
+	mi := &file_meta_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5960,7 +6165,7 @@ func (x *Garbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Garbage.ProtoReflect.Descriptor instead.
 func (*Garbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{57}
+	return file_meta_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Garbage) GetPlacement() *Placement {
@@ -6012,7 +6217,7 @@ type Query struct {
 
 func (x *Query) Reset() {
 	*x = Query{}
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6024,7 +6229,7 @@ func (x *Query) String() string {
 func (*Query) ProtoMessage() {}
 
 func (x *Query) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[58]
+	mi := &file_meta_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6037,7 +6242,7 @@ func (x *Query) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Query.ProtoReflect.Descriptor instead.
 func (*Query) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{58}
+	return file_meta_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Query) GetBucket() []byte {
@@ -6412,7 +6617,7 @@ type GetVersion struct {
 
 func (x *GetVersion) Reset() {
 	*x = GetVersion{}
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6424,7 +6629,7 @@ func (x *GetVersion) String() string {
 func (*GetVersion) ProtoMessage() {}
 
 func (x *GetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[59]
+	mi := &file_meta_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6437,7 +6642,7 @@ func (x *GetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetVersion.ProtoReflect.Descriptor instead.
 func (*GetVersion) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{59}
+	return file_meta_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *GetVersion) GetVersionId() []byte {
@@ -6490,7 +6695,7 @@ type ListObjects struct {
 
 func (x *ListObjects) Reset() {
 	*x = ListObjects{}
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6502,7 +6707,7 @@ func (x *ListObjects) String() string {
 func (*ListObjects) ProtoMessage() {}
 
 func (x *ListObjects) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[60]
+	mi := &file_meta_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6515,7 +6720,7 @@ func (x *ListObjects) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListObjects.ProtoReflect.Descriptor instead.
 func (*ListObjects) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{60}
+	return file_meta_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListObjects) GetPrefix() string {
@@ -6572,7 +6777,7 @@ type ListVersions struct {
 
 func (x *ListVersions) Reset() {
 	*x = ListVersions{}
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6584,7 +6789,7 @@ func (x *ListVersions) String() string {
 func (*ListVersions) ProtoMessage() {}
 
 func (x *ListVersions) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[61]
+	mi := &file_meta_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6597,7 +6802,7 @@ func (x *ListVersions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListVersions.ProtoReflect.Descriptor instead.
 func (*ListVersions) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{61}
+	return file_meta_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListVersions) GetPrefix() string {
@@ -6676,7 +6881,7 @@ type GetUsage struct {
 
 func (x *GetUsage) Reset() {
 	*x = GetUsage{}
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6688,7 +6893,7 @@ func (x *GetUsage) String() string {
 func (*GetUsage) ProtoMessage() {}
 
 func (x *GetUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[62]
+	mi := &file_meta_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6701,7 +6906,7 @@ func (x *GetUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUsage.ProtoReflect.Descriptor instead.
 func (*GetUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{62}
+	return file_meta_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *GetUsage) GetWriters() uint32 {
@@ -6736,7 +6941,7 @@ type UploadScan struct {
 
 func (x *UploadScan) Reset() {
 	*x = UploadScan{}
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6748,7 +6953,7 @@ func (x *UploadScan) String() string {
 func (*UploadScan) ProtoMessage() {}
 
 func (x *UploadScan) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[63]
+	mi := &file_meta_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6761,7 +6966,7 @@ func (x *UploadScan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UploadScan.ProtoReflect.Descriptor instead.
 func (*UploadScan) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{63}
+	return file_meta_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *UploadScan) GetAfter() []byte {
@@ -6789,7 +6994,7 @@ type GetUpload struct {
 
 func (x *GetUpload) Reset() {
 	*x = GetUpload{}
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6801,7 +7006,7 @@ func (x *GetUpload) String() string {
 func (*GetUpload) ProtoMessage() {}
 
 func (x *GetUpload) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[64]
+	mi := &file_meta_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6814,7 +7019,7 @@ func (x *GetUpload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetUpload.ProtoReflect.Descriptor instead.
 func (*GetUpload) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{64}
+	return file_meta_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GetUpload) GetUploadId() []byte {
@@ -6849,7 +7054,7 @@ type ListParts struct {
 
 func (x *ListParts) Reset() {
 	*x = ListParts{}
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6861,7 +7066,7 @@ func (x *ListParts) String() string {
 func (*ListParts) ProtoMessage() {}
 
 func (x *ListParts) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[65]
+	mi := &file_meta_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6874,7 +7079,7 @@ func (x *ListParts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListParts.ProtoReflect.Descriptor instead.
 func (*ListParts) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{65}
+	return file_meta_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ListParts) GetUploadId() []byte {
@@ -6912,7 +7117,7 @@ type ListUploads struct {
 
 func (x *ListUploads) Reset() {
 	*x = ListUploads{}
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6924,7 +7129,7 @@ func (x *ListUploads) String() string {
 func (*ListUploads) ProtoMessage() {}
 
 func (x *ListUploads) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[66]
+	mi := &file_meta_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6937,7 +7142,7 @@ func (x *ListUploads) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListUploads.ProtoReflect.Descriptor instead.
 func (*ListUploads) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{66}
+	return file_meta_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListUploads) GetPrefix() string {
@@ -6990,7 +7195,7 @@ type GetSchemeUsage struct {
 
 func (x *GetSchemeUsage) Reset() {
 	*x = GetSchemeUsage{}
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7002,7 +7207,7 @@ func (x *GetSchemeUsage) String() string {
 func (*GetSchemeUsage) ProtoMessage() {}
 
 func (x *GetSchemeUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[67]
+	mi := &file_meta_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7015,7 +7220,7 @@ func (x *GetSchemeUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSchemeUsage.ProtoReflect.Descriptor instead.
 func (*GetSchemeUsage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{67}
+	return file_meta_proto_rawDescGZIP(), []int{70}
 }
 
 type GetData struct {
@@ -7027,7 +7232,7 @@ type GetData struct {
 
 func (x *GetData) Reset() {
 	*x = GetData{}
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7039,7 +7244,7 @@ func (x *GetData) String() string {
 func (*GetData) ProtoMessage() {}
 
 func (x *GetData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[68]
+	mi := &file_meta_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7052,7 +7257,7 @@ func (x *GetData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetData.ProtoReflect.Descriptor instead.
 func (*GetData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{68}
+	return file_meta_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GetData) GetDataIds() [][]byte {
@@ -7078,7 +7283,7 @@ type ScanData struct {
 
 func (x *ScanData) Reset() {
 	*x = ScanData{}
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7090,7 +7295,7 @@ func (x *ScanData) String() string {
 func (*ScanData) ProtoMessage() {}
 
 func (x *ScanData) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[69]
+	mi := &file_meta_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7103,7 +7308,7 @@ func (x *ScanData) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanData.ProtoReflect.Descriptor instead.
 func (*ScanData) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{69}
+	return file_meta_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ScanData) GetAfter() []byte {
@@ -7151,7 +7356,7 @@ type ScanGarbage struct {
 
 func (x *ScanGarbage) Reset() {
 	*x = ScanGarbage{}
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7163,7 +7368,7 @@ func (x *ScanGarbage) String() string {
 func (*ScanGarbage) ProtoMessage() {}
 
 func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[70]
+	mi := &file_meta_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7176,7 +7381,7 @@ func (x *ScanGarbage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanGarbage.ProtoReflect.Descriptor instead.
 func (*ScanGarbage) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{70}
+	return file_meta_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ScanGarbage) GetAfter() []byte {
@@ -7203,7 +7408,7 @@ type ScanRepair struct {
 
 func (x *ScanRepair) Reset() {
 	*x = ScanRepair{}
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7215,7 +7420,7 @@ func (x *ScanRepair) String() string {
 func (*ScanRepair) ProtoMessage() {}
 
 func (x *ScanRepair) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[71]
+	mi := &file_meta_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7228,7 +7433,7 @@ func (x *ScanRepair) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ScanRepair.ProtoReflect.Descriptor instead.
 func (*ScanRepair) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{71}
+	return file_meta_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *ScanRepair) GetAfter() []byte {
@@ -7254,7 +7459,7 @@ type GetBucket struct {
 
 func (x *GetBucket) Reset() {
 	*x = GetBucket{}
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7266,7 +7471,7 @@ func (x *GetBucket) String() string {
 func (*GetBucket) ProtoMessage() {}
 
 func (x *GetBucket) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[72]
+	mi := &file_meta_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7279,7 +7484,7 @@ func (x *GetBucket) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetBucket.ProtoReflect.Descriptor instead.
 func (*GetBucket) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{72}
+	return file_meta_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *GetBucket) GetName() string {
@@ -7300,7 +7505,7 @@ type ListBuckets struct {
 
 func (x *ListBuckets) Reset() {
 	*x = ListBuckets{}
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7312,7 +7517,7 @@ func (x *ListBuckets) String() string {
 func (*ListBuckets) ProtoMessage() {}
 
 func (x *ListBuckets) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[73]
+	mi := &file_meta_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7325,7 +7530,7 @@ func (x *ListBuckets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBuckets.ProtoReflect.Descriptor instead.
 func (*ListBuckets) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{73}
+	return file_meta_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ListBuckets) GetPrefix() string {
@@ -7357,7 +7562,7 @@ type GetCluster struct {
 
 func (x *GetCluster) Reset() {
 	*x = GetCluster{}
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7369,7 +7574,7 @@ func (x *GetCluster) String() string {
 func (*GetCluster) ProtoMessage() {}
 
 func (x *GetCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[74]
+	mi := &file_meta_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7382,7 +7587,7 @@ func (x *GetCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetCluster.ProtoReflect.Descriptor instead.
 func (*GetCluster) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{74}
+	return file_meta_proto_rawDescGZIP(), []int{77}
 }
 
 type ListDrives struct {
@@ -7393,7 +7598,7 @@ type ListDrives struct {
 
 func (x *ListDrives) Reset() {
 	*x = ListDrives{}
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7405,7 +7610,7 @@ func (x *ListDrives) String() string {
 func (*ListDrives) ProtoMessage() {}
 
 func (x *ListDrives) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[75]
+	mi := &file_meta_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7418,7 +7623,7 @@ func (x *ListDrives) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDrives.ProtoReflect.Descriptor instead.
 func (*ListDrives) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{75}
+	return file_meta_proto_rawDescGZIP(), []int{78}
 }
 
 type ListNodes struct {
@@ -7429,7 +7634,7 @@ type ListNodes struct {
 
 func (x *ListNodes) Reset() {
 	*x = ListNodes{}
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7441,7 +7646,7 @@ func (x *ListNodes) String() string {
 func (*ListNodes) ProtoMessage() {}
 
 func (x *ListNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[76]
+	mi := &file_meta_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7454,7 +7659,7 @@ func (x *ListNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodes.ProtoReflect.Descriptor instead.
 func (*ListNodes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{76}
+	return file_meta_proto_rawDescGZIP(), []int{79}
 }
 
 type GetSettings struct {
@@ -7465,7 +7670,7 @@ type GetSettings struct {
 
 func (x *GetSettings) Reset() {
 	*x = GetSettings{}
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7477,7 +7682,7 @@ func (x *GetSettings) String() string {
 func (*GetSettings) ProtoMessage() {}
 
 func (x *GetSettings) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[77]
+	mi := &file_meta_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7490,7 +7695,7 @@ func (x *GetSettings) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetSettings.ProtoReflect.Descriptor instead.
 func (*GetSettings) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{77}
+	return file_meta_proto_rawDescGZIP(), []int{80}
 }
 
 // ListDocuments lists the documents of a collection, sorted by name.
@@ -7506,7 +7711,7 @@ type ListDocuments struct {
 
 func (x *ListDocuments) Reset() {
 	*x = ListDocuments{}
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7518,7 +7723,7 @@ func (x *ListDocuments) String() string {
 func (*ListDocuments) ProtoMessage() {}
 
 func (x *ListDocuments) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[78]
+	mi := &file_meta_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7531,7 +7736,7 @@ func (x *ListDocuments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListDocuments.ProtoReflect.Descriptor instead.
 func (*ListDocuments) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{78}
+	return file_meta_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *ListDocuments) GetCollection() string {
@@ -7572,7 +7777,7 @@ type GetLayout struct {
 
 func (x *GetLayout) Reset() {
 	*x = GetLayout{}
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7584,7 +7789,7 @@ func (x *GetLayout) String() string {
 func (*GetLayout) ProtoMessage() {}
 
 func (x *GetLayout) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[79]
+	mi := &file_meta_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7597,7 +7802,7 @@ func (x *GetLayout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLayout.ProtoReflect.Descriptor instead.
 func (*GetLayout) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{79}
+	return file_meta_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *GetLayout) GetKnownVersion() uint64 {
@@ -7636,17 +7841,18 @@ type Answer struct {
 	// GetUsage with uploads: position of the next page, or empty after the last page.
 	UploadsAfter  []byte         `protobuf:"bytes,21,opt,name=uploads_after,json=uploadsAfter,proto3" json:"uploads_after,omitempty"`
 	SchemeUsage   []*SchemeUsage `protobuf:"bytes,70,rep,name=scheme_usage,json=schemeUsage,proto3" json:"scheme_usage,omitempty"`
-	Counted       bool           `protobuf:"varint,71,opt,name=counted,proto3" json:"counted,omitempty"`  // GetSchemeUsage: the totals cover all data records
-	Outboxes      []*Outbox      `protobuf:"bytes,60,rep,name=outboxes,proto3" json:"outboxes,omitempty"` // ListOutboxes, or the single outbox for ReadOutbox
-	Events        []*Event       `protobuf:"bytes,61,rep,name=events,proto3" json:"events,omitempty"`     // ReadOutbox: oldest first
-	Targets       []*TargetState `protobuf:"bytes,62,rep,name=targets,proto3" json:"targets,omitempty"`   // ListOutboxes: first page only
+	Counted       bool           `protobuf:"varint,71,opt,name=counted,proto3" json:"counted,omitempty"`                        // GetSchemeUsage: the totals cover all data records
+	ShapeIndex    *ShapeIndex    `protobuf:"bytes,72,opt,name=shape_index,json=shapeIndex,proto3" json:"shape_index,omitempty"` // GetSchemeUsage: absent before the first LocateDrives
+	Outboxes      []*Outbox      `protobuf:"bytes,60,rep,name=outboxes,proto3" json:"outboxes,omitempty"`                       // ListOutboxes, or the single outbox for ReadOutbox
+	Events        []*Event       `protobuf:"bytes,61,rep,name=events,proto3" json:"events,omitempty"`                           // ReadOutbox: oldest first
+	Targets       []*TargetState `protobuf:"bytes,62,rep,name=targets,proto3" json:"targets,omitempty"`                         // ListOutboxes: first page only
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7658,7 +7864,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[80]
+	mi := &file_meta_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7671,7 +7877,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{80}
+	return file_meta_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Answer) GetKind() uint32 {
@@ -7835,6 +8041,13 @@ func (x *Answer) GetCounted() bool {
 	return false
 }
 
+func (x *Answer) GetShapeIndex() *ShapeIndex {
+	if x != nil {
+		return x.ShapeIndex
+	}
+	return nil
+}
+
 func (x *Answer) GetOutboxes() []*Outbox {
 	if x != nil {
 		return x.Outboxes
@@ -7871,7 +8084,7 @@ type Entry struct {
 
 func (x *Entry) Reset() {
 	*x = Entry{}
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7883,7 +8096,7 @@ func (x *Entry) String() string {
 func (*Entry) ProtoMessage() {}
 
 func (x *Entry) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[81]
+	mi := &file_meta_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7896,7 +8109,7 @@ func (x *Entry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Entry.ProtoReflect.Descriptor instead.
 func (*Entry) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{81}
+	return file_meta_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Entry) GetKey() string {
@@ -7953,7 +8166,7 @@ type DataRecord struct {
 
 func (x *DataRecord) Reset() {
 	*x = DataRecord{}
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7965,7 +8178,7 @@ func (x *DataRecord) String() string {
 func (*DataRecord) ProtoMessage() {}
 
 func (x *DataRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[82]
+	mi := &file_meta_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7978,7 +8191,7 @@ func (x *DataRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DataRecord.ProtoReflect.Descriptor instead.
 func (*DataRecord) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{82}
+	return file_meta_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *DataRecord) GetDataId() []byte {
@@ -8022,7 +8235,7 @@ type Outgoing struct {
 
 func (x *Outgoing) Reset() {
 	*x = Outgoing{}
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8034,7 +8247,7 @@ func (x *Outgoing) String() string {
 func (*Outgoing) ProtoMessage() {}
 
 func (x *Outgoing) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[83]
+	mi := &file_meta_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8047,7 +8260,7 @@ func (x *Outgoing) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outgoing.ProtoReflect.Descriptor instead.
 func (*Outgoing) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{83}
+	return file_meta_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Outgoing) GetSubscribers() []*Subscriber {
@@ -8091,7 +8304,7 @@ type Subscriber struct {
 
 func (x *Subscriber) Reset() {
 	*x = Subscriber{}
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8103,7 +8316,7 @@ func (x *Subscriber) String() string {
 func (*Subscriber) ProtoMessage() {}
 
 func (x *Subscriber) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[84]
+	mi := &file_meta_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8116,7 +8329,7 @@ func (x *Subscriber) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Subscriber.ProtoReflect.Descriptor instead.
 func (*Subscriber) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{84}
+	return file_meta_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Subscriber) GetTarget() string {
@@ -8164,7 +8377,7 @@ type EventSource struct {
 
 func (x *EventSource) Reset() {
 	*x = EventSource{}
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8176,7 +8389,7 @@ func (x *EventSource) String() string {
 func (*EventSource) ProtoMessage() {}
 
 func (x *EventSource) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[85]
+	mi := &file_meta_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8189,7 +8402,7 @@ func (x *EventSource) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EventSource.ProtoReflect.Descriptor instead.
 func (*EventSource) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{85}
+	return file_meta_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *EventSource) GetBucket() string {
@@ -8261,7 +8474,7 @@ type Replicated struct {
 
 func (x *Replicated) Reset() {
 	*x = Replicated{}
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8273,7 +8486,7 @@ func (x *Replicated) String() string {
 func (*Replicated) ProtoMessage() {}
 
 func (x *Replicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[86]
+	mi := &file_meta_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8286,7 +8499,7 @@ func (x *Replicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replicated.ProtoReflect.Descriptor instead.
 func (*Replicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{86}
+	return file_meta_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Replicated) GetRule() string {
@@ -8337,7 +8550,7 @@ type Event struct {
 
 func (x *Event) Reset() {
 	*x = Event{}
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8349,7 +8562,7 @@ func (x *Event) String() string {
 func (*Event) ProtoMessage() {}
 
 func (x *Event) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[87]
+	mi := &file_meta_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8362,7 +8575,7 @@ func (x *Event) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Event.ProtoReflect.Descriptor instead.
 func (*Event) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{87}
+	return file_meta_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Event) GetPosition() uint64 {
@@ -8459,7 +8672,7 @@ type Outbox struct {
 
 func (x *Outbox) Reset() {
 	*x = Outbox{}
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8471,7 +8684,7 @@ func (x *Outbox) String() string {
 func (*Outbox) ProtoMessage() {}
 
 func (x *Outbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[88]
+	mi := &file_meta_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8484,7 +8697,7 @@ func (x *Outbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outbox.ProtoReflect.Descriptor instead.
 func (*Outbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{88}
+	return file_meta_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Outbox) GetBucket() []byte {
@@ -8553,7 +8766,7 @@ type NoteReplicated struct {
 
 func (x *NoteReplicated) Reset() {
 	*x = NoteReplicated{}
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8565,7 +8778,7 @@ func (x *NoteReplicated) String() string {
 func (*NoteReplicated) ProtoMessage() {}
 
 func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[89]
+	mi := &file_meta_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8578,7 +8791,7 @@ func (x *NoteReplicated) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteReplicated.ProtoReflect.Descriptor instead.
 func (*NoteReplicated) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{89}
+	return file_meta_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *NoteReplicated) GetNoted() []*Noted {
@@ -8599,7 +8812,7 @@ type Noted struct {
 
 func (x *Noted) Reset() {
 	*x = Noted{}
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8611,7 +8824,7 @@ func (x *Noted) String() string {
 func (*Noted) ProtoMessage() {}
 
 func (x *Noted) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[90]
+	mi := &file_meta_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8624,7 +8837,7 @@ func (x *Noted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Noted.ProtoReflect.Descriptor instead.
 func (*Noted) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{90}
+	return file_meta_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Noted) GetKey() string {
@@ -8654,7 +8867,7 @@ type PostEvents struct {
 
 func (x *PostEvents) Reset() {
 	*x = PostEvents{}
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8666,7 +8879,7 @@ func (x *PostEvents) String() string {
 func (*PostEvents) ProtoMessage() {}
 
 func (x *PostEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[91]
+	mi := &file_meta_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8679,7 +8892,7 @@ func (x *PostEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PostEvents.ProtoReflect.Descriptor instead.
 func (*PostEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{91}
+	return file_meta_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *PostEvents) GetTarget() string {
@@ -8721,7 +8934,7 @@ type AckEvents struct {
 
 func (x *AckEvents) Reset() {
 	*x = AckEvents{}
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8733,7 +8946,7 @@ func (x *AckEvents) String() string {
 func (*AckEvents) ProtoMessage() {}
 
 func (x *AckEvents) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[92]
+	mi := &file_meta_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8746,7 +8959,7 @@ func (x *AckEvents) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AckEvents.ProtoReflect.Descriptor instead.
 func (*AckEvents) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{92}
+	return file_meta_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *AckEvents) GetAcked() []*Acked {
@@ -8778,7 +8991,7 @@ type TargetState struct {
 
 func (x *TargetState) Reset() {
 	*x = TargetState{}
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8790,7 +9003,7 @@ func (x *TargetState) String() string {
 func (*TargetState) ProtoMessage() {}
 
 func (x *TargetState) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[93]
+	mi := &file_meta_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8803,7 +9016,7 @@ func (x *TargetState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TargetState.ProtoReflect.Descriptor instead.
 func (*TargetState) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{93}
+	return file_meta_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *TargetState) GetTarget() string {
@@ -8854,7 +9067,7 @@ type Acked struct {
 
 func (x *Acked) Reset() {
 	*x = Acked{}
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8866,7 +9079,7 @@ func (x *Acked) String() string {
 func (*Acked) ProtoMessage() {}
 
 func (x *Acked) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[94]
+	mi := &file_meta_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8879,7 +9092,7 @@ func (x *Acked) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acked.ProtoReflect.Descriptor instead.
 func (*Acked) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{94}
+	return file_meta_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Acked) GetBucket() []byte {
@@ -8929,7 +9142,7 @@ type ListOutboxes struct {
 
 func (x *ListOutboxes) Reset() {
 	*x = ListOutboxes{}
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8941,7 +9154,7 @@ func (x *ListOutboxes) String() string {
 func (*ListOutboxes) ProtoMessage() {}
 
 func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[95]
+	mi := &file_meta_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8954,7 +9167,7 @@ func (x *ListOutboxes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListOutboxes.ProtoReflect.Descriptor instead.
 func (*ListOutboxes) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{95}
+	return file_meta_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *ListOutboxes) GetAfterBucket() []byte {
@@ -8990,7 +9203,7 @@ type ReadOutbox struct {
 
 func (x *ReadOutbox) Reset() {
 	*x = ReadOutbox{}
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9002,7 +9215,7 @@ func (x *ReadOutbox) String() string {
 func (*ReadOutbox) ProtoMessage() {}
 
 func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
-	mi := &file_meta_proto_msgTypes[96]
+	mi := &file_meta_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9015,7 +9228,7 @@ func (x *ReadOutbox) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadOutbox.ProtoReflect.Descriptor instead.
 func (*ReadOutbox) Descriptor() ([]byte, []int) {
-	return file_meta_proto_rawDescGZIP(), []int{96}
+	return file_meta_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *ReadOutbox) GetBucket() []byte {
@@ -9221,7 +9434,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a;\n" +
 	"\rMetadataEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x12\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x89\x13\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\fR\trequestId\x12\x15\n" +
@@ -9258,6 +9471,7 @@ const file_meta_proto_rawDesc = "" +
 	"count_data\x18H \x01(\v2\x1b.holdfast.meta.v1.CountDataH\x00R\tcountData\x12<\n" +
 	"\n" +
 	"fence_keys\x18I \x01(\v2\x1b.holdfast.meta.v1.FenceKeysH\x00R\tfenceKeys\x12E\n" +
+	"\rlocate_drives\x18J \x01(\v2\x1e.holdfast.meta.v1.LocateDrivesH\x00R\flocateDrives\x12E\n" +
 	"\rcreate_bucket\x18( \x01(\v2\x1e.holdfast.meta.v1.CreateBucketH\x00R\fcreateBucket\x12?\n" +
 	"\vmark_bucket\x18) \x01(\v2\x1c.holdfast.meta.v1.MarkBucketH\x00R\n" +
 	"markBucket\x12E\n" +
@@ -9399,7 +9613,9 @@ const file_meta_proto_rawDesc = "" +
 	"SwapLayout\x12\x17\n" +
 	"\adata_id\x18\x01 \x01(\fR\x06dataId\x129\n" +
 	"\tplacement\x18\x02 \x01(\v2\x1b.holdfast.meta.v1.PlacementR\tplacement\"\v\n" +
-	"\tCountData\"'\n" +
+	"\tCountData\"&\n" +
+	"\fLocateDrives\x12\x16\n" +
+	"\x06drives\x18\x01 \x01(\fR\x06drives\"'\n" +
 	"\n" +
 	"AckGarbage\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x03(\fR\adataIds\"<\n" +
@@ -9645,7 +9861,7 @@ const file_meta_proto_rawDesc = "" +
 	"\aRelease\x12\x19\n" +
 	"\bdata_ids\x18\x01 \x01(\fR\adataIds\x12\x1b\n" +
 	"\tupload_id\x18\x02 \x01(\fR\buploadId\x12\x12\n" +
-	"\x04kept\x18\x03 \x01(\fR\x04kept\"\x98\x01\n" +
+	"\x04kept\x18\x03 \x01(\fR\x04kept\"\xc9\x01\n" +
 	"\vSchemeUsage\x12\f\n" +
 	"\x01k\x18\x01 \x01(\rR\x01k\x12\f\n" +
 	"\x01m\x18\x02 \x01(\rR\x01m\x12\x1d\n" +
@@ -9653,7 +9869,18 @@ const file_meta_proto_rawDesc = "" +
 	"size_class\x18\x03 \x01(\rR\tsizeClass\x12\x14\n" +
 	"\x05count\x18\x04 \x01(\x04R\x05count\x12\x14\n" +
 	"\x05bytes\x18\x05 \x01(\x04R\x05bytes\x12\"\n" +
-	"\rfirst_data_id\x18\x06 \x01(\fR\vfirstDataId\"_\n" +
+	"\rfirst_data_id\x18\x06 \x01(\fR\vfirstDataId\x12/\n" +
+	"\x06shapes\x18\a \x03(\v2\x17.holdfast.meta.v1.ShapeR\x06shapes\"k\n" +
+	"\x05Shape\x12\x19\n" +
+	"\bper_node\x18\x01 \x01(\fR\aperNode\x12\x19\n" +
+	"\bper_zone\x18\x02 \x01(\fR\aperZone\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x16\n" +
+	"\x06drives\x18\x04 \x01(\fR\x06drives\"V\n" +
+	"\n" +
+	"ShapeIndex\x12\x16\n" +
+	"\x06drives\x18\x01 \x01(\fR\x06drives\x12\x16\n" +
+	"\x06cursor\x18\x02 \x01(\fR\x06cursor\x12\x18\n" +
+	"\acounted\x18\x03 \x01(\bR\acounted\"_\n" +
 	"\aGarbage\x129\n" +
 	"\tplacement\x18\x01 \x01(\v2\x1b.holdfast.meta.v1.PlacementR\tplacement\x12\x19\n" +
 	"\bsince_ms\x18\x02 \x01(\x03R\asinceMs\"\xda\v\n" +
@@ -9780,7 +10007,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\x12%\n" +
 	"\x0eknown_revision\x18\x04 \x01(\x04R\rknownRevision\"0\n" +
 	"\tGetLayout\x12#\n" +
-	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"\xa9\t\n" +
+	"\rknown_version\x18\x01 \x01(\x04R\fknownVersion\"\xe8\t\n" +
 	"\x06Answer\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
@@ -9805,7 +10032,9 @@ const file_meta_proto_rawDesc = "" +
 	"\fupload_bytes\x18\x14 \x01(\x04R\vuploadBytes\x12#\n" +
 	"\ruploads_after\x18\x15 \x01(\fR\fuploadsAfter\x12@\n" +
 	"\fscheme_usage\x18F \x03(\v2\x1d.holdfast.meta.v1.SchemeUsageR\vschemeUsage\x12\x18\n" +
-	"\acounted\x18G \x01(\bR\acounted\x124\n" +
+	"\acounted\x18G \x01(\bR\acounted\x12=\n" +
+	"\vshape_index\x18H \x01(\v2\x1c.holdfast.meta.v1.ShapeIndexR\n" +
+	"shapeIndex\x124\n" +
 	"\boutboxes\x18< \x03(\v2\x18.holdfast.meta.v1.OutboxR\boutboxes\x12/\n" +
 	"\x06events\x18= \x03(\v2\x17.holdfast.meta.v1.EventR\x06events\x127\n" +
 	"\atargets\x18> \x03(\v2\x1d.holdfast.meta.v1.TargetStateR\atargets\"\xf3\x01\n" +
@@ -9945,7 +10174,7 @@ func file_meta_proto_rawDescGZIP() []byte {
 }
 
 var file_meta_proto_enumTypes = make([]protoimpl.EnumInfo, 10)
-var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 105)
+var file_meta_proto_msgTypes = make([]protoimpl.MessageInfo, 108)
 var file_meta_proto_goTypes = []any{
 	(Delivery)(0),              // 0: holdfast.meta.v1.Delivery
 	(Versioning)(0),            // 1: holdfast.meta.v1.Versioning
@@ -9982,86 +10211,89 @@ var file_meta_proto_goTypes = []any{
 	(*ReserveGenerations)(nil), // 32: holdfast.meta.v1.ReserveGenerations
 	(*SwapLayout)(nil),         // 33: holdfast.meta.v1.SwapLayout
 	(*CountData)(nil),          // 34: holdfast.meta.v1.CountData
-	(*AckGarbage)(nil),         // 35: holdfast.meta.v1.AckGarbage
-	(*AckRepair)(nil),          // 36: holdfast.meta.v1.AckRepair
-	(*QueueRepair)(nil),        // 37: holdfast.meta.v1.QueueRepair
-	(*CloseBucket)(nil),        // 38: holdfast.meta.v1.CloseBucket
-	(*OpenBucket)(nil),         // 39: holdfast.meta.v1.OpenBucket
-	(*CreateBucket)(nil),       // 40: holdfast.meta.v1.CreateBucket
-	(*MarkBucket)(nil),         // 41: holdfast.meta.v1.MarkBucket
-	(*DeleteBucket)(nil),       // 42: holdfast.meta.v1.DeleteBucket
-	(*PutDrive)(nil),           // 43: holdfast.meta.v1.PutDrive
-	(*PutNode)(nil),            // 44: holdfast.meta.v1.PutNode
-	(*PutSettings)(nil),        // 45: holdfast.meta.v1.PutSettings
-	(*GrantQuota)(nil),         // 46: holdfast.meta.v1.GrantQuota
-	(*FenceKeys)(nil),          // 47: holdfast.meta.v1.FenceKeys
-	(*InitCluster)(nil),        // 48: holdfast.meta.v1.InitCluster
-	(*SetLevel)(nil),           // 49: holdfast.meta.v1.SetLevel
-	(*SetScheme)(nil),          // 50: holdfast.meta.v1.SetScheme
-	(*UpdateBucket)(nil),       // 51: holdfast.meta.v1.UpdateBucket
-	(*PutDocuments)(nil),       // 52: holdfast.meta.v1.PutDocuments
-	(*DocumentChange)(nil),     // 53: holdfast.meta.v1.DocumentChange
-	(*Document)(nil),           // 54: holdfast.meta.v1.Document
-	(*Bucket)(nil),             // 55: holdfast.meta.v1.Bucket
-	(*Drive)(nil),              // 56: holdfast.meta.v1.Drive
-	(*Node)(nil),               // 57: holdfast.meta.v1.Node
-	(*Settings)(nil),           // 58: holdfast.meta.v1.Settings
-	(*ClusterLayout)(nil),      // 59: holdfast.meta.v1.ClusterLayout
-	(*Cluster)(nil),            // 60: holdfast.meta.v1.Cluster
-	(*Result)(nil),             // 61: holdfast.meta.v1.Result
-	(*Current)(nil),            // 62: holdfast.meta.v1.Current
-	(*Usage)(nil),              // 63: holdfast.meta.v1.Usage
-	(*WriterUsage)(nil),        // 64: holdfast.meta.v1.WriterUsage
-	(*Release)(nil),            // 65: holdfast.meta.v1.Release
-	(*SchemeUsage)(nil),        // 66: holdfast.meta.v1.SchemeUsage
-	(*Garbage)(nil),            // 67: holdfast.meta.v1.Garbage
-	(*Query)(nil),              // 68: holdfast.meta.v1.Query
-	(*GetVersion)(nil),         // 69: holdfast.meta.v1.GetVersion
-	(*ListObjects)(nil),        // 70: holdfast.meta.v1.ListObjects
-	(*ListVersions)(nil),       // 71: holdfast.meta.v1.ListVersions
-	(*GetUsage)(nil),           // 72: holdfast.meta.v1.GetUsage
-	(*UploadScan)(nil),         // 73: holdfast.meta.v1.UploadScan
-	(*GetUpload)(nil),          // 74: holdfast.meta.v1.GetUpload
-	(*ListParts)(nil),          // 75: holdfast.meta.v1.ListParts
-	(*ListUploads)(nil),        // 76: holdfast.meta.v1.ListUploads
-	(*GetSchemeUsage)(nil),     // 77: holdfast.meta.v1.GetSchemeUsage
-	(*GetData)(nil),            // 78: holdfast.meta.v1.GetData
-	(*ScanData)(nil),           // 79: holdfast.meta.v1.ScanData
-	(*ScanGarbage)(nil),        // 80: holdfast.meta.v1.ScanGarbage
-	(*ScanRepair)(nil),         // 81: holdfast.meta.v1.ScanRepair
-	(*GetBucket)(nil),          // 82: holdfast.meta.v1.GetBucket
-	(*ListBuckets)(nil),        // 83: holdfast.meta.v1.ListBuckets
-	(*GetCluster)(nil),         // 84: holdfast.meta.v1.GetCluster
-	(*ListDrives)(nil),         // 85: holdfast.meta.v1.ListDrives
-	(*ListNodes)(nil),          // 86: holdfast.meta.v1.ListNodes
-	(*GetSettings)(nil),        // 87: holdfast.meta.v1.GetSettings
-	(*ListDocuments)(nil),      // 88: holdfast.meta.v1.ListDocuments
-	(*GetLayout)(nil),          // 89: holdfast.meta.v1.GetLayout
-	(*Answer)(nil),             // 90: holdfast.meta.v1.Answer
-	(*Entry)(nil),              // 91: holdfast.meta.v1.Entry
-	(*DataRecord)(nil),         // 92: holdfast.meta.v1.DataRecord
-	(*Outgoing)(nil),           // 93: holdfast.meta.v1.Outgoing
-	(*Subscriber)(nil),         // 94: holdfast.meta.v1.Subscriber
-	(*EventSource)(nil),        // 95: holdfast.meta.v1.EventSource
-	(*Replicated)(nil),         // 96: holdfast.meta.v1.Replicated
-	(*Event)(nil),              // 97: holdfast.meta.v1.Event
-	(*Outbox)(nil),             // 98: holdfast.meta.v1.Outbox
-	(*NoteReplicated)(nil),     // 99: holdfast.meta.v1.NoteReplicated
-	(*Noted)(nil),              // 100: holdfast.meta.v1.Noted
-	(*PostEvents)(nil),         // 101: holdfast.meta.v1.PostEvents
-	(*AckEvents)(nil),          // 102: holdfast.meta.v1.AckEvents
-	(*TargetState)(nil),        // 103: holdfast.meta.v1.TargetState
-	(*Acked)(nil),              // 104: holdfast.meta.v1.Acked
-	(*ListOutboxes)(nil),       // 105: holdfast.meta.v1.ListOutboxes
-	(*ReadOutbox)(nil),         // 106: holdfast.meta.v1.ReadOutbox
-	nil,                        // 107: holdfast.meta.v1.Manifest.HeadersEntry
-	nil,                        // 108: holdfast.meta.v1.Manifest.MetadataEntry
-	nil,                        // 109: holdfast.meta.v1.Manifest.DeliveriesEntry
-	nil,                        // 110: holdfast.meta.v1.Upload.HeadersEntry
-	nil,                        // 111: holdfast.meta.v1.Upload.MetadataEntry
-	nil,                        // 112: holdfast.meta.v1.UpdateVersion.DeliveriesEntry
-	nil,                        // 113: holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	nil,                        // 114: holdfast.meta.v1.Bucket.DocumentsEntry
+	(*LocateDrives)(nil),       // 35: holdfast.meta.v1.LocateDrives
+	(*AckGarbage)(nil),         // 36: holdfast.meta.v1.AckGarbage
+	(*AckRepair)(nil),          // 37: holdfast.meta.v1.AckRepair
+	(*QueueRepair)(nil),        // 38: holdfast.meta.v1.QueueRepair
+	(*CloseBucket)(nil),        // 39: holdfast.meta.v1.CloseBucket
+	(*OpenBucket)(nil),         // 40: holdfast.meta.v1.OpenBucket
+	(*CreateBucket)(nil),       // 41: holdfast.meta.v1.CreateBucket
+	(*MarkBucket)(nil),         // 42: holdfast.meta.v1.MarkBucket
+	(*DeleteBucket)(nil),       // 43: holdfast.meta.v1.DeleteBucket
+	(*PutDrive)(nil),           // 44: holdfast.meta.v1.PutDrive
+	(*PutNode)(nil),            // 45: holdfast.meta.v1.PutNode
+	(*PutSettings)(nil),        // 46: holdfast.meta.v1.PutSettings
+	(*GrantQuota)(nil),         // 47: holdfast.meta.v1.GrantQuota
+	(*FenceKeys)(nil),          // 48: holdfast.meta.v1.FenceKeys
+	(*InitCluster)(nil),        // 49: holdfast.meta.v1.InitCluster
+	(*SetLevel)(nil),           // 50: holdfast.meta.v1.SetLevel
+	(*SetScheme)(nil),          // 51: holdfast.meta.v1.SetScheme
+	(*UpdateBucket)(nil),       // 52: holdfast.meta.v1.UpdateBucket
+	(*PutDocuments)(nil),       // 53: holdfast.meta.v1.PutDocuments
+	(*DocumentChange)(nil),     // 54: holdfast.meta.v1.DocumentChange
+	(*Document)(nil),           // 55: holdfast.meta.v1.Document
+	(*Bucket)(nil),             // 56: holdfast.meta.v1.Bucket
+	(*Drive)(nil),              // 57: holdfast.meta.v1.Drive
+	(*Node)(nil),               // 58: holdfast.meta.v1.Node
+	(*Settings)(nil),           // 59: holdfast.meta.v1.Settings
+	(*ClusterLayout)(nil),      // 60: holdfast.meta.v1.ClusterLayout
+	(*Cluster)(nil),            // 61: holdfast.meta.v1.Cluster
+	(*Result)(nil),             // 62: holdfast.meta.v1.Result
+	(*Current)(nil),            // 63: holdfast.meta.v1.Current
+	(*Usage)(nil),              // 64: holdfast.meta.v1.Usage
+	(*WriterUsage)(nil),        // 65: holdfast.meta.v1.WriterUsage
+	(*Release)(nil),            // 66: holdfast.meta.v1.Release
+	(*SchemeUsage)(nil),        // 67: holdfast.meta.v1.SchemeUsage
+	(*Shape)(nil),              // 68: holdfast.meta.v1.Shape
+	(*ShapeIndex)(nil),         // 69: holdfast.meta.v1.ShapeIndex
+	(*Garbage)(nil),            // 70: holdfast.meta.v1.Garbage
+	(*Query)(nil),              // 71: holdfast.meta.v1.Query
+	(*GetVersion)(nil),         // 72: holdfast.meta.v1.GetVersion
+	(*ListObjects)(nil),        // 73: holdfast.meta.v1.ListObjects
+	(*ListVersions)(nil),       // 74: holdfast.meta.v1.ListVersions
+	(*GetUsage)(nil),           // 75: holdfast.meta.v1.GetUsage
+	(*UploadScan)(nil),         // 76: holdfast.meta.v1.UploadScan
+	(*GetUpload)(nil),          // 77: holdfast.meta.v1.GetUpload
+	(*ListParts)(nil),          // 78: holdfast.meta.v1.ListParts
+	(*ListUploads)(nil),        // 79: holdfast.meta.v1.ListUploads
+	(*GetSchemeUsage)(nil),     // 80: holdfast.meta.v1.GetSchemeUsage
+	(*GetData)(nil),            // 81: holdfast.meta.v1.GetData
+	(*ScanData)(nil),           // 82: holdfast.meta.v1.ScanData
+	(*ScanGarbage)(nil),        // 83: holdfast.meta.v1.ScanGarbage
+	(*ScanRepair)(nil),         // 84: holdfast.meta.v1.ScanRepair
+	(*GetBucket)(nil),          // 85: holdfast.meta.v1.GetBucket
+	(*ListBuckets)(nil),        // 86: holdfast.meta.v1.ListBuckets
+	(*GetCluster)(nil),         // 87: holdfast.meta.v1.GetCluster
+	(*ListDrives)(nil),         // 88: holdfast.meta.v1.ListDrives
+	(*ListNodes)(nil),          // 89: holdfast.meta.v1.ListNodes
+	(*GetSettings)(nil),        // 90: holdfast.meta.v1.GetSettings
+	(*ListDocuments)(nil),      // 91: holdfast.meta.v1.ListDocuments
+	(*GetLayout)(nil),          // 92: holdfast.meta.v1.GetLayout
+	(*Answer)(nil),             // 93: holdfast.meta.v1.Answer
+	(*Entry)(nil),              // 94: holdfast.meta.v1.Entry
+	(*DataRecord)(nil),         // 95: holdfast.meta.v1.DataRecord
+	(*Outgoing)(nil),           // 96: holdfast.meta.v1.Outgoing
+	(*Subscriber)(nil),         // 97: holdfast.meta.v1.Subscriber
+	(*EventSource)(nil),        // 98: holdfast.meta.v1.EventSource
+	(*Replicated)(nil),         // 99: holdfast.meta.v1.Replicated
+	(*Event)(nil),              // 100: holdfast.meta.v1.Event
+	(*Outbox)(nil),             // 101: holdfast.meta.v1.Outbox
+	(*NoteReplicated)(nil),     // 102: holdfast.meta.v1.NoteReplicated
+	(*Noted)(nil),              // 103: holdfast.meta.v1.Noted
+	(*PostEvents)(nil),         // 104: holdfast.meta.v1.PostEvents
+	(*AckEvents)(nil),          // 105: holdfast.meta.v1.AckEvents
+	(*TargetState)(nil),        // 106: holdfast.meta.v1.TargetState
+	(*Acked)(nil),              // 107: holdfast.meta.v1.Acked
+	(*ListOutboxes)(nil),       // 108: holdfast.meta.v1.ListOutboxes
+	(*ReadOutbox)(nil),         // 109: holdfast.meta.v1.ReadOutbox
+	nil,                        // 110: holdfast.meta.v1.Manifest.HeadersEntry
+	nil,                        // 111: holdfast.meta.v1.Manifest.MetadataEntry
+	nil,                        // 112: holdfast.meta.v1.Manifest.DeliveriesEntry
+	nil,                        // 113: holdfast.meta.v1.Upload.HeadersEntry
+	nil,                        // 114: holdfast.meta.v1.Upload.MetadataEntry
+	nil,                        // 115: holdfast.meta.v1.UpdateVersion.DeliveriesEntry
+	nil,                        // 116: holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	nil,                        // 117: holdfast.meta.v1.Bucket.DocumentsEntry
 }
 var file_meta_proto_depIdxs = []int32{
 	10,  // 0: holdfast.meta.v1.Placement.layout:type_name -> holdfast.meta.v1.Layout
@@ -10071,16 +10303,16 @@ var file_meta_proto_depIdxs = []int32{
 	11,  // 4: holdfast.meta.v1.Part.placement:type_name -> holdfast.meta.v1.Placement
 	14,  // 5: holdfast.meta.v1.Manifest.parts:type_name -> holdfast.meta.v1.Part
 	13,  // 6: holdfast.meta.v1.Manifest.envelope:type_name -> holdfast.meta.v1.Envelope
-	107, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
-	108, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
+	110, // 7: holdfast.meta.v1.Manifest.headers:type_name -> holdfast.meta.v1.Manifest.HeadersEntry
+	111, // 8: holdfast.meta.v1.Manifest.metadata:type_name -> holdfast.meta.v1.Manifest.MetadataEntry
 	12,  // 9: holdfast.meta.v1.Manifest.checksum:type_name -> holdfast.meta.v1.Checksum
 	17,  // 10: holdfast.meta.v1.Manifest.retention:type_name -> holdfast.meta.v1.Retention
 	16,  // 11: holdfast.meta.v1.Manifest.origin:type_name -> holdfast.meta.v1.Origin
-	109, // 12: holdfast.meta.v1.Manifest.deliveries:type_name -> holdfast.meta.v1.Manifest.DeliveriesEntry
+	112, // 12: holdfast.meta.v1.Manifest.deliveries:type_name -> holdfast.meta.v1.Manifest.DeliveriesEntry
 	6,   // 13: holdfast.meta.v1.Retention.mode:type_name -> holdfast.meta.v1.Retention.Mode
 	13,  // 14: holdfast.meta.v1.Upload.envelope:type_name -> holdfast.meta.v1.Envelope
-	110, // 15: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
-	111, // 16: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
+	113, // 15: holdfast.meta.v1.Upload.headers:type_name -> holdfast.meta.v1.Upload.HeadersEntry
+	114, // 16: holdfast.meta.v1.Upload.metadata:type_name -> holdfast.meta.v1.Upload.MetadataEntry
 	4,   // 17: holdfast.meta.v1.Upload.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
 	5,   // 18: holdfast.meta.v1.Upload.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
 	17,  // 19: holdfast.meta.v1.Upload.retention:type_name -> holdfast.meta.v1.Retention
@@ -10091,142 +10323,145 @@ var file_meta_proto_depIdxs = []int32{
 	27,  // 24: holdfast.meta.v1.Command.complete_upload:type_name -> holdfast.meta.v1.CompleteUpload
 	29,  // 25: holdfast.meta.v1.Command.abort_upload:type_name -> holdfast.meta.v1.AbortUpload
 	30,  // 26: holdfast.meta.v1.Command.swap_drives:type_name -> holdfast.meta.v1.SwapDrives
-	35,  // 27: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
-	36,  // 28: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
-	38,  // 29: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
-	39,  // 30: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
-	37,  // 31: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
+	36,  // 27: holdfast.meta.v1.Command.ack_garbage:type_name -> holdfast.meta.v1.AckGarbage
+	37,  // 28: holdfast.meta.v1.Command.ack_repair:type_name -> holdfast.meta.v1.AckRepair
+	39,  // 29: holdfast.meta.v1.Command.close_bucket:type_name -> holdfast.meta.v1.CloseBucket
+	40,  // 30: holdfast.meta.v1.Command.open_bucket:type_name -> holdfast.meta.v1.OpenBucket
+	38,  // 31: holdfast.meta.v1.Command.queue_repair:type_name -> holdfast.meta.v1.QueueRepair
 	24,  // 32: holdfast.meta.v1.Command.update_version:type_name -> holdfast.meta.v1.UpdateVersion
-	46,  // 33: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
+	47,  // 33: holdfast.meta.v1.Command.grant_quota:type_name -> holdfast.meta.v1.GrantQuota
 	32,  // 34: holdfast.meta.v1.Command.reserve_generations:type_name -> holdfast.meta.v1.ReserveGenerations
 	33,  // 35: holdfast.meta.v1.Command.swap_layout:type_name -> holdfast.meta.v1.SwapLayout
 	34,  // 36: holdfast.meta.v1.Command.count_data:type_name -> holdfast.meta.v1.CountData
-	47,  // 37: holdfast.meta.v1.Command.fence_keys:type_name -> holdfast.meta.v1.FenceKeys
-	40,  // 38: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
-	41,  // 39: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
-	42,  // 40: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
-	43,  // 41: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
-	48,  // 42: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
-	44,  // 43: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
-	45,  // 44: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
-	51,  // 45: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
-	52,  // 46: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
-	49,  // 47: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
-	50,  // 48: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
-	101, // 49: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
-	99,  // 50: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
-	102, // 51: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
-	93,  // 52: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
-	15,  // 53: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
-	18,  // 54: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
-	1,   // 55: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	22,  // 56: holdfast.meta.v1.PutVersion.if_source:type_name -> holdfast.meta.v1.SourceCondition
-	2,   // 57: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
-	18,  // 58: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
-	1,   // 59: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
-	2,   // 60: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
-	17,  // 61: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
-	3,   // 62: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
-	13,  // 63: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
-	112, // 64: holdfast.meta.v1.UpdateVersion.deliveries:type_name -> holdfast.meta.v1.UpdateVersion.DeliveriesEntry
-	19,  // 65: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 66: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
-	28,  // 67: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
-	12,  // 68: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
-	18,  // 69: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
-	1,   // 70: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
-	2,   // 71: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
-	12,  // 72: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
-	31,  // 73: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
-	11,  // 74: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
-	55,  // 75: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
-	7,   // 76: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	56,  // 77: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
-	8,   // 78: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
-	57,  // 79: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
-	9,   // 80: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
-	58,  // 81: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
-	60,  // 82: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
-	113, // 83: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
-	1,   // 84: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	53,  // 85: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
-	7,   // 86: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
-	1,   // 87: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
-	114, // 88: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
-	8,   // 89: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
-	9,   // 90: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
-	60,  // 91: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
-	57,  // 92: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
-	56,  // 93: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
-	58,  // 94: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
-	15,  // 95: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
-	55,  // 96: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
-	63,  // 97: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
-	4,   // 98: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
-	5,   // 99: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
-	63,  // 100: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
-	11,  // 101: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
-	69,  // 102: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
-	70,  // 103: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
-	74,  // 104: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
-	75,  // 105: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
-	76,  // 106: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
-	78,  // 107: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
-	79,  // 108: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
-	80,  // 109: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
-	81,  // 110: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
-	71,  // 111: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
-	72,  // 112: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
-	77,  // 113: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
-	82,  // 114: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
-	83,  // 115: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
-	84,  // 116: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
-	85,  // 117: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
-	86,  // 118: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
-	87,  // 119: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
-	89,  // 120: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
-	88,  // 121: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
-	105, // 122: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
-	106, // 123: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
-	73,  // 124: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
-	15,  // 125: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
-	91,  // 126: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
-	19,  // 127: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
-	14,  // 128: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
-	92,  // 129: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
-	55,  // 130: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
-	60,  // 131: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
-	56,  // 132: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
-	57,  // 133: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
-	58,  // 134: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
-	59,  // 135: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
-	54,  // 136: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
-	63,  // 137: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
-	64,  // 138: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
-	66,  // 139: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
-	98,  // 140: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
-	97,  // 141: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
-	103, // 142: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
-	62,  // 143: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
-	19,  // 144: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
-	15,  // 145: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
-	11,  // 146: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
-	94,  // 147: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
-	95,  // 148: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
-	96,  // 149: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
-	95,  // 150: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
-	100, // 151: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
-	24,  // 152: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
-	97,  // 153: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
-	104, // 154: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
-	103, // 155: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
-	0,   // 156: holdfast.meta.v1.Manifest.DeliveriesEntry.value:type_name -> holdfast.meta.v1.Delivery
-	0,   // 157: holdfast.meta.v1.UpdateVersion.DeliveriesEntry.value:type_name -> holdfast.meta.v1.Delivery
-	158, // [158:158] is the sub-list for method output_type
-	158, // [158:158] is the sub-list for method input_type
-	158, // [158:158] is the sub-list for extension type_name
-	158, // [158:158] is the sub-list for extension extendee
-	0,   // [0:158] is the sub-list for field type_name
+	48,  // 37: holdfast.meta.v1.Command.fence_keys:type_name -> holdfast.meta.v1.FenceKeys
+	35,  // 38: holdfast.meta.v1.Command.locate_drives:type_name -> holdfast.meta.v1.LocateDrives
+	41,  // 39: holdfast.meta.v1.Command.create_bucket:type_name -> holdfast.meta.v1.CreateBucket
+	42,  // 40: holdfast.meta.v1.Command.mark_bucket:type_name -> holdfast.meta.v1.MarkBucket
+	43,  // 41: holdfast.meta.v1.Command.delete_bucket:type_name -> holdfast.meta.v1.DeleteBucket
+	44,  // 42: holdfast.meta.v1.Command.put_drive:type_name -> holdfast.meta.v1.PutDrive
+	49,  // 43: holdfast.meta.v1.Command.init_cluster:type_name -> holdfast.meta.v1.InitCluster
+	45,  // 44: holdfast.meta.v1.Command.put_node:type_name -> holdfast.meta.v1.PutNode
+	46,  // 45: holdfast.meta.v1.Command.put_settings:type_name -> holdfast.meta.v1.PutSettings
+	52,  // 46: holdfast.meta.v1.Command.update_bucket:type_name -> holdfast.meta.v1.UpdateBucket
+	53,  // 47: holdfast.meta.v1.Command.put_documents:type_name -> holdfast.meta.v1.PutDocuments
+	50,  // 48: holdfast.meta.v1.Command.set_level:type_name -> holdfast.meta.v1.SetLevel
+	51,  // 49: holdfast.meta.v1.Command.set_scheme:type_name -> holdfast.meta.v1.SetScheme
+	104, // 50: holdfast.meta.v1.Command.post_events:type_name -> holdfast.meta.v1.PostEvents
+	102, // 51: holdfast.meta.v1.Command.note_replicated:type_name -> holdfast.meta.v1.NoteReplicated
+	105, // 52: holdfast.meta.v1.Command.ack_events:type_name -> holdfast.meta.v1.AckEvents
+	96,  // 53: holdfast.meta.v1.Command.outgoing:type_name -> holdfast.meta.v1.Outgoing
+	15,  // 54: holdfast.meta.v1.PutVersion.manifest:type_name -> holdfast.meta.v1.Manifest
+	18,  // 55: holdfast.meta.v1.PutVersion.condition:type_name -> holdfast.meta.v1.Condition
+	1,   // 56: holdfast.meta.v1.PutVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	22,  // 57: holdfast.meta.v1.PutVersion.if_source:type_name -> holdfast.meta.v1.SourceCondition
+	2,   // 58: holdfast.meta.v1.PutVersion.order:type_name -> holdfast.meta.v1.Order
+	18,  // 59: holdfast.meta.v1.DeleteVersion.condition:type_name -> holdfast.meta.v1.Condition
+	1,   // 60: holdfast.meta.v1.DeleteVersion.versioning:type_name -> holdfast.meta.v1.Versioning
+	2,   // 61: holdfast.meta.v1.DeleteVersion.order:type_name -> holdfast.meta.v1.Order
+	17,  // 62: holdfast.meta.v1.UpdateVersion.retention:type_name -> holdfast.meta.v1.Retention
+	3,   // 63: holdfast.meta.v1.UpdateVersion.locks:type_name -> holdfast.meta.v1.Locks
+	13,  // 64: holdfast.meta.v1.UpdateVersion.envelope:type_name -> holdfast.meta.v1.Envelope
+	115, // 65: holdfast.meta.v1.UpdateVersion.deliveries:type_name -> holdfast.meta.v1.UpdateVersion.DeliveriesEntry
+	19,  // 66: holdfast.meta.v1.CreateUpload.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 67: holdfast.meta.v1.PutPart.part:type_name -> holdfast.meta.v1.Part
+	28,  // 68: holdfast.meta.v1.CompleteUpload.parts:type_name -> holdfast.meta.v1.CompletePart
+	12,  // 69: holdfast.meta.v1.CompleteUpload.checksum:type_name -> holdfast.meta.v1.Checksum
+	18,  // 70: holdfast.meta.v1.CompleteUpload.condition:type_name -> holdfast.meta.v1.Condition
+	1,   // 71: holdfast.meta.v1.CompleteUpload.versioning:type_name -> holdfast.meta.v1.Versioning
+	2,   // 72: holdfast.meta.v1.CompleteUpload.order:type_name -> holdfast.meta.v1.Order
+	12,  // 73: holdfast.meta.v1.CompletePart.checksum:type_name -> holdfast.meta.v1.Checksum
+	31,  // 74: holdfast.meta.v1.SwapDrives.swaps:type_name -> holdfast.meta.v1.Swap
+	11,  // 75: holdfast.meta.v1.SwapLayout.placement:type_name -> holdfast.meta.v1.Placement
+	56,  // 76: holdfast.meta.v1.CreateBucket.bucket:type_name -> holdfast.meta.v1.Bucket
+	7,   // 77: holdfast.meta.v1.MarkBucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	57,  // 78: holdfast.meta.v1.PutDrive.drive:type_name -> holdfast.meta.v1.Drive
+	8,   // 79: holdfast.meta.v1.PutDrive.if_state:type_name -> holdfast.meta.v1.Drive.State
+	58,  // 80: holdfast.meta.v1.PutNode.node:type_name -> holdfast.meta.v1.Node
+	9,   // 81: holdfast.meta.v1.PutNode.if_state:type_name -> holdfast.meta.v1.Node.State
+	59,  // 82: holdfast.meta.v1.PutSettings.settings:type_name -> holdfast.meta.v1.Settings
+	61,  // 83: holdfast.meta.v1.InitCluster.cluster:type_name -> holdfast.meta.v1.Cluster
+	116, // 84: holdfast.meta.v1.UpdateBucket.documents:type_name -> holdfast.meta.v1.UpdateBucket.DocumentsEntry
+	1,   // 85: holdfast.meta.v1.UpdateBucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	54,  // 86: holdfast.meta.v1.PutDocuments.changes:type_name -> holdfast.meta.v1.DocumentChange
+	7,   // 87: holdfast.meta.v1.Bucket.state:type_name -> holdfast.meta.v1.Bucket.State
+	1,   // 88: holdfast.meta.v1.Bucket.versioning:type_name -> holdfast.meta.v1.Versioning
+	117, // 89: holdfast.meta.v1.Bucket.documents:type_name -> holdfast.meta.v1.Bucket.DocumentsEntry
+	8,   // 90: holdfast.meta.v1.Drive.state:type_name -> holdfast.meta.v1.Drive.State
+	9,   // 91: holdfast.meta.v1.Node.state:type_name -> holdfast.meta.v1.Node.State
+	61,  // 92: holdfast.meta.v1.ClusterLayout.cluster:type_name -> holdfast.meta.v1.Cluster
+	58,  // 93: holdfast.meta.v1.ClusterLayout.nodes:type_name -> holdfast.meta.v1.Node
+	57,  // 94: holdfast.meta.v1.ClusterLayout.drives:type_name -> holdfast.meta.v1.Drive
+	59,  // 95: holdfast.meta.v1.ClusterLayout.settings:type_name -> holdfast.meta.v1.Settings
+	15,  // 96: holdfast.meta.v1.Result.manifest:type_name -> holdfast.meta.v1.Manifest
+	56,  // 97: holdfast.meta.v1.Result.bucket:type_name -> holdfast.meta.v1.Bucket
+	64,  // 98: holdfast.meta.v1.Result.usage:type_name -> holdfast.meta.v1.Usage
+	4,   // 99: holdfast.meta.v1.Current.checksum_algorithm:type_name -> holdfast.meta.v1.Checksum.Algorithm
+	5,   // 100: holdfast.meta.v1.Current.checksum_type:type_name -> holdfast.meta.v1.Checksum.Type
+	64,  // 101: holdfast.meta.v1.WriterUsage.usage:type_name -> holdfast.meta.v1.Usage
+	68,  // 102: holdfast.meta.v1.SchemeUsage.shapes:type_name -> holdfast.meta.v1.Shape
+	11,  // 103: holdfast.meta.v1.Garbage.placement:type_name -> holdfast.meta.v1.Placement
+	72,  // 104: holdfast.meta.v1.Query.get_version:type_name -> holdfast.meta.v1.GetVersion
+	73,  // 105: holdfast.meta.v1.Query.list_objects:type_name -> holdfast.meta.v1.ListObjects
+	77,  // 106: holdfast.meta.v1.Query.get_upload:type_name -> holdfast.meta.v1.GetUpload
+	78,  // 107: holdfast.meta.v1.Query.list_parts:type_name -> holdfast.meta.v1.ListParts
+	79,  // 108: holdfast.meta.v1.Query.list_uploads:type_name -> holdfast.meta.v1.ListUploads
+	81,  // 109: holdfast.meta.v1.Query.get_data:type_name -> holdfast.meta.v1.GetData
+	82,  // 110: holdfast.meta.v1.Query.scan_data:type_name -> holdfast.meta.v1.ScanData
+	83,  // 111: holdfast.meta.v1.Query.scan_garbage:type_name -> holdfast.meta.v1.ScanGarbage
+	84,  // 112: holdfast.meta.v1.Query.scan_repair:type_name -> holdfast.meta.v1.ScanRepair
+	74,  // 113: holdfast.meta.v1.Query.list_versions:type_name -> holdfast.meta.v1.ListVersions
+	75,  // 114: holdfast.meta.v1.Query.get_usage:type_name -> holdfast.meta.v1.GetUsage
+	80,  // 115: holdfast.meta.v1.Query.get_scheme_usage:type_name -> holdfast.meta.v1.GetSchemeUsage
+	85,  // 116: holdfast.meta.v1.Query.get_bucket:type_name -> holdfast.meta.v1.GetBucket
+	86,  // 117: holdfast.meta.v1.Query.list_buckets:type_name -> holdfast.meta.v1.ListBuckets
+	87,  // 118: holdfast.meta.v1.Query.get_cluster:type_name -> holdfast.meta.v1.GetCluster
+	88,  // 119: holdfast.meta.v1.Query.list_drives:type_name -> holdfast.meta.v1.ListDrives
+	89,  // 120: holdfast.meta.v1.Query.list_nodes:type_name -> holdfast.meta.v1.ListNodes
+	90,  // 121: holdfast.meta.v1.Query.get_settings:type_name -> holdfast.meta.v1.GetSettings
+	92,  // 122: holdfast.meta.v1.Query.get_layout:type_name -> holdfast.meta.v1.GetLayout
+	91,  // 123: holdfast.meta.v1.Query.list_documents:type_name -> holdfast.meta.v1.ListDocuments
+	108, // 124: holdfast.meta.v1.Query.list_outboxes:type_name -> holdfast.meta.v1.ListOutboxes
+	109, // 125: holdfast.meta.v1.Query.read_outbox:type_name -> holdfast.meta.v1.ReadOutbox
+	76,  // 126: holdfast.meta.v1.GetUsage.uploads:type_name -> holdfast.meta.v1.UploadScan
+	15,  // 127: holdfast.meta.v1.Answer.manifest:type_name -> holdfast.meta.v1.Manifest
+	94,  // 128: holdfast.meta.v1.Answer.entries:type_name -> holdfast.meta.v1.Entry
+	19,  // 129: holdfast.meta.v1.Answer.upload:type_name -> holdfast.meta.v1.Upload
+	14,  // 130: holdfast.meta.v1.Answer.parts:type_name -> holdfast.meta.v1.Part
+	95,  // 131: holdfast.meta.v1.Answer.data:type_name -> holdfast.meta.v1.DataRecord
+	56,  // 132: holdfast.meta.v1.Answer.buckets:type_name -> holdfast.meta.v1.Bucket
+	61,  // 133: holdfast.meta.v1.Answer.cluster:type_name -> holdfast.meta.v1.Cluster
+	57,  // 134: holdfast.meta.v1.Answer.drives:type_name -> holdfast.meta.v1.Drive
+	58,  // 135: holdfast.meta.v1.Answer.nodes:type_name -> holdfast.meta.v1.Node
+	59,  // 136: holdfast.meta.v1.Answer.settings:type_name -> holdfast.meta.v1.Settings
+	60,  // 137: holdfast.meta.v1.Answer.layout:type_name -> holdfast.meta.v1.ClusterLayout
+	55,  // 138: holdfast.meta.v1.Answer.documents:type_name -> holdfast.meta.v1.Document
+	64,  // 139: holdfast.meta.v1.Answer.usage:type_name -> holdfast.meta.v1.Usage
+	65,  // 140: holdfast.meta.v1.Answer.writers:type_name -> holdfast.meta.v1.WriterUsage
+	67,  // 141: holdfast.meta.v1.Answer.scheme_usage:type_name -> holdfast.meta.v1.SchemeUsage
+	69,  // 142: holdfast.meta.v1.Answer.shape_index:type_name -> holdfast.meta.v1.ShapeIndex
+	101, // 143: holdfast.meta.v1.Answer.outboxes:type_name -> holdfast.meta.v1.Outbox
+	100, // 144: holdfast.meta.v1.Answer.events:type_name -> holdfast.meta.v1.Event
+	106, // 145: holdfast.meta.v1.Answer.targets:type_name -> holdfast.meta.v1.TargetState
+	63,  // 146: holdfast.meta.v1.Entry.current:type_name -> holdfast.meta.v1.Current
+	19,  // 147: holdfast.meta.v1.Entry.upload:type_name -> holdfast.meta.v1.Upload
+	15,  // 148: holdfast.meta.v1.Entry.details:type_name -> holdfast.meta.v1.Manifest
+	11,  // 149: holdfast.meta.v1.DataRecord.placement:type_name -> holdfast.meta.v1.Placement
+	97,  // 150: holdfast.meta.v1.Outgoing.subscribers:type_name -> holdfast.meta.v1.Subscriber
+	98,  // 151: holdfast.meta.v1.Outgoing.source:type_name -> holdfast.meta.v1.EventSource
+	99,  // 152: holdfast.meta.v1.EventSource.replicated:type_name -> holdfast.meta.v1.Replicated
+	98,  // 153: holdfast.meta.v1.Event.source:type_name -> holdfast.meta.v1.EventSource
+	103, // 154: holdfast.meta.v1.NoteReplicated.noted:type_name -> holdfast.meta.v1.Noted
+	24,  // 155: holdfast.meta.v1.Noted.update:type_name -> holdfast.meta.v1.UpdateVersion
+	100, // 156: holdfast.meta.v1.PostEvents.events:type_name -> holdfast.meta.v1.Event
+	107, // 157: holdfast.meta.v1.AckEvents.acked:type_name -> holdfast.meta.v1.Acked
+	106, // 158: holdfast.meta.v1.AckEvents.states:type_name -> holdfast.meta.v1.TargetState
+	0,   // 159: holdfast.meta.v1.Manifest.DeliveriesEntry.value:type_name -> holdfast.meta.v1.Delivery
+	0,   // 160: holdfast.meta.v1.UpdateVersion.DeliveriesEntry.value:type_name -> holdfast.meta.v1.Delivery
+	161, // [161:161] is the sub-list for method output_type
+	161, // [161:161] is the sub-list for method input_type
+	161, // [161:161] is the sub-list for extension type_name
+	161, // [161:161] is the sub-list for extension extendee
+	0,   // [0:161] is the sub-list for field type_name
 }
 
 func init() { file_meta_proto_init() }
@@ -10253,6 +10488,7 @@ func file_meta_proto_init() {
 		(*Command_SwapLayout)(nil),
 		(*Command_CountData)(nil),
 		(*Command_FenceKeys)(nil),
+		(*Command_LocateDrives)(nil),
 		(*Command_CreateBucket)(nil),
 		(*Command_MarkBucket)(nil),
 		(*Command_DeleteBucket)(nil),
@@ -10270,8 +10506,8 @@ func file_meta_proto_init() {
 	}
 	file_meta_proto_msgTypes[13].OneofWrappers = []any{}
 	file_meta_proto_msgTypes[14].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[41].OneofWrappers = []any{}
-	file_meta_proto_msgTypes[58].OneofWrappers = []any{
+	file_meta_proto_msgTypes[42].OneofWrappers = []any{}
+	file_meta_proto_msgTypes[61].OneofWrappers = []any{
 		(*Query_GetVersion)(nil),
 		(*Query_ListObjects)(nil),
 		(*Query_GetUpload)(nil),
@@ -10301,7 +10537,7 @@ func file_meta_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_meta_proto_rawDesc), len(file_meta_proto_rawDesc)),
 			NumEnums:      10,
-			NumMessages:   105,
+			NumMessages:   108,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
