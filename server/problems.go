@@ -26,6 +26,9 @@ import (
 func (s *server) condition() operations.Condition {
 	now := time.Now()
 	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
+	for _, d := range s.core.storage.drivesWithLostShards() {
+		c.DrivesWithLosses = append(c.DrivesWithLosses, d.ID().String())
+	}
 	c.Load = s.metrics.Load()
 	c.Backups = s.backups.Report()
 	c.RootDigest, c.Jobs = s.rootDigest(), s.jobs.Statuses()

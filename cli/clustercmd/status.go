@@ -126,6 +126,9 @@ func printHealthSummary(w *display.Screen, s *operations.Status) {
 	if t := s.Redundancy.MayFail.Zones; t != nil {
 		w.PrintField("", formatTolerance("zone", *t))
 	}
+	if s.Redundancy.LowerBound {
+		w.PrintField("", "this is a lower bound, because the state of some data is not known yet")
+	}
 	c := s.Capacity
 	away := ""
 	if c.Offline > 0 {

@@ -22,6 +22,8 @@ type clusterState struct {
 	// usage holds the amount of data stored with each scheme. It is empty unless the operation has
 	// queried it.
 	usage shardmove.SchemeUsage
+	// data describes the redundancy of the stored data. It is nil unless the operation has inspected it.
+	data *storedData
 }
 
 // latestState reads the current layout from the system group, and combines the layout with the

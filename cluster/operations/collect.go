@@ -40,15 +40,11 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub, s.Schemes = p.scrubStatus(reports), p.schemeStatus(reports)
 	s.Jobs = mergeJobs(reports)
-	s.Redundancy = p.redundancy(s.Repair.Queued)
+	p.data = p.inspectData(reports)
+	s.Redundancy, s.survivesNodeLoss = p.redundancy(s.Repair.Queued), p.survivesNodeLoss()
 	for i := range reports {
 		s.RepairedDrives += reports[i].Healed
 		s.Redundancy.CorruptDrives += len(reports[i].Corrupt)
-	}
-	for _, t := range []*Tolerance{s.Redundancy.MayFail.Nodes, s.Redundancy.MayFail.Zones} {
-		if t != nil && s.Rebalance.CrowdedData > 0 {
-			t.Reads = min(t.Reads, 0)
-		}
 	}
 	redundant := isFullyRedundant(p, reports, &s)
 	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
@@ -61,6 +57,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	data := o.findDataProblems(p, reports, &s)
 	s.dataProblems = data.Linked().Texts(func(health.Problem) bool { return true })
 	s.setProblems(slices.Concat(data, unused, o.findOtherProblems(p, reports, &s), <-checked))
+	s.reportUnreadableData() // last, because such data has its own problems and must not be blamed on missing drives
 	return s
 }
 
@@ -268,6 +265,7 @@ func (cs *clusterState) groupStatuses() []GroupStatus {
 
 func (cs *clusterState) redundancy(queued int64) Redundancy {
 	r := Redundancy{AwaitingRepair: queued, MayFail: cs.faultTolerance(queued > 0)}
+	r.LowerBound = !cs.data.exact || cs.data.damage.shards > 0 || len(cs.data.damage.drives) > 0
 	for i := range cs.View.Drives {
 		d := &cs.View.Drives[i]
 		switch {

@@ -166,14 +166,13 @@ func (o *Operator) checkSafeToLose(ctx context.Context, cs *clusterState, drives
 	if err := o.requireSchemeUsage(ctx, cs); err != nil && !cs.View.SchemeSet.IsZero() {
 		return nil, err
 	}
-	var queued int64
-	unknown, reports := false, o.collectReports(ctx, cs)
-	for i := range reports {
-		queued += reports[i].Repair.Queued
-		unknown = unknown || reports[i].err != nil
+	reports := o.collectReports(ctx, cs)
+	cs.data = cs.inspectData(reports)
+	proven, err := cs.checkDataSurvives(lost, reports)
+	if err == nil {
+		err = cs.checkQuorumsSurvive(lost)
 	}
-	moving := cs.rebalanceStatus(reports, nil)
-	if err := cs.checkLossTolerance(lost, queued, unknown, moving.Surveyed && moving.LeftShards == 0 && moving.CrowdedData == 0); err != nil {
+	if err != nil || proven {
 		return nil, err
 	}
 	return o.checkNoDataDependsOn(ctx, cs, lost, reports)

@@ -100,7 +100,7 @@ func (cs *clusterState) toleranceByRole(repairsQueued bool) (data, metadata *Tol
 		spare := cs.groupTolerance(g, driveDomain)
 		readyOn := map[bool]int{} // true for metadata drives, false for data drives
 		for _, m := range voters(g) {
-			if m.Ready() {
+			if m.Ready() && cs.Alive(m.Drive) {
 				readyOn[cs.IsMetadata(m.Drive)]++
 			}
 		}

@@ -23,6 +23,8 @@ type Progress struct {
 	Idle bool `json:"idle"`
 	// Losses is set if the node's drives have lost shards that a scrub has yet to identify.
 	Losses bool `json:"losses,omitempty"`
+	// MostDamaged is the largest number of bad shards that the node has found in unrepaired data.
+	MostDamaged int `json:"most_damaged,omitempty"`
 	// number of drives in use that this node cannot reach
 	Unreached int                       `json:"unreached,omitempty"`
 	Repair    RepairStatus              `json:"repair"`
@@ -44,6 +46,9 @@ type Condition struct {
 	Unopened []UnopenedDrive `json:"unopened,omitempty"`
 	// Corrupt lists the drives whose metadata is corrupt and awaiting repair.
 	Corrupt []CorruptDrive `json:"corrupt,omitempty"`
+	// DrivesWithLosses lists the IDs of the drives that have lost shards that a scrub has yet to
+	// identify. Releases before 0.5.0 report only Progress.Losses.
+	DrivesWithLosses []string `json:"drives_with_losses,omitempty"`
 	// Problems lists the node's problems. Trouble repeats them as text, for release 0.4.0 and earlier.
 	Problems health.List `json:"health,omitempty"`
 	Trouble  []string    `json:"problems,omitempty"`

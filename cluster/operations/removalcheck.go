@@ -3,7 +3,10 @@ package operations
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
@@ -13,9 +16,80 @@ import (
 
 var errDrivesNeeded = errors.New("operations: data depends on the drives being removed")
 
+// checkDataSurvives returns an error if losing the given drives, in addition to those that are
+// already missing, could cause data loss. proven is false if the shapes of the data leave that open,
+// so that the data records must be scanned.
+func (cs *clusterState) checkDataSurvives(lost map[id.Drive]bool, reports []nodeReport) (proven bool, err error) {
+	affected := slices.DeleteFunc(slices.Clone(cs.data.shapes), func(s dataShape) bool {
+		return !slices.ContainsFunc(s.drives, func(d *cluster.DriveView) bool { return lost[d.ID] })
+	})
+	alive := cs.isAnyAlive(lost)
+	// Damage matters only when live drives are removed, because the shards of a dead drive are
+	// already missing.
+	if !alive && cs.data.exact && cs.weakest(affected, driveDomain, lost, damage{}) >= 0 {
+		return true, nil
+	}
+	var queued int64
+	for i := range reports {
+		queued += reports[i].Repair.Queued
+	}
+	known := cs.data.damage
+	if known.queued && cs.data.exact { // otherwise the shapes allow for the queue
+		known.shards = max(known.shards, 1) // possibly on a drive that stays
+	}
+	// The scheme must tolerate the loss even if the stored data does, because writes continue.
+	for _, s := range cs.schemesInUse() {
+		if cs.weakest([]dataShape{cs.evenShape(s)}, driveDomain, lost, damage{}) < 0 {
+			return false, reject(CodeWouldLoseData, "data would be lost: more shards per object could be missing than the %d that scheme %s tolerates. To avoid this, %s",
+				s.M, s, cs.removalAlternative(lost))
+		}
+	}
+	switch {
+	case !alive:
+		return false, nil
+	case !cs.data.unbounded && !cs.data.crowded && cs.weakest(affected, driveDomain, lost, known) >= 0:
+		return cs.data.exact, nil
+	case queued > 0:
+		return false, reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and may need these drives. "+
+			"Wait for the repair (`holdfast admin repair status`), or drain instead", queued)
+	}
+	return false, reject(CodeWouldLoseData, "data could be lost: some objects may have too few shards on the other drives until repair and rebalancing have finished "+
+		"(`holdfast admin status`). Drain instead, which moves the data first")
+}
+
+// checkQuorumsSurvive returns an error if losing the given drives would leave a group without a
+// quorum.
+func (cs *clusterState) checkQuorumsSurvive(lost map[id.Drive]bool) error {
+	for i := range cs.groups {
+		g := &cs.groups[i]
+		all, left := voters(g), 0
+		for j := range all {
+			if all[j].Ready() && !lost[all[j].Drive] {
+				left++
+			}
+		}
+		if quorum := len(all)/2 + 1; left < quorum {
+			return reject(CodeWouldLoseMajority, "metadata would be lost: only %d of %d replicas of metadata group %d would remain, and it needs %d. To avoid this, %s",
+				left, len(all), g.Group, quorum, cs.removalAlternative(lost))
+		}
+	}
+	return nil
+}
+
+func (cs *clusterState) isAnyAlive(drives map[id.Drive]bool) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Keys(drives)), cs.Alive)
+}
+
+// removalAlternative returns the advice for an operator who may not remove the drives.
+func (cs *clusterState) removalAlternative(lost map[id.Drive]bool) string {
+	if cs.isAnyAlive(lost) {
+		return "drain it instead, which moves the data first"
+	}
+	return "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
+}
+
 // checkNoDataDependsOn returns an error if removing the unreachable drives in lost would make any
-// data unreadable. It complements checkLossTolerance, which assumes that shards are spread evenly.
-// That assumption does not hold for data that was written while other drives were offline.
+// data unreadable. It scans the data records, which decide the cases that checkDataSurvives cannot.
 //
 // In a large cluster, the check times out before all records have been scanned. The removal is then
 // allowed with a warning if both of these conditions hold:
@@ -66,6 +140,9 @@ func (cs *clusterState) countUnavailable(lost map[id.Drive]bool) (drives, nodes 
 // drives. It returns "" if there is no such reason.
 func (cs *clusterState) dataLossRisk(drives, nodes int, reports []nodeReport) string {
 	beyond := drives > cs.weakestScheme().M
+	if cs.data.exact {
+		return "the placement of some does not rule out that they depend on these drives"
+	}
 	if beyond && nodes > 1 {
 		return "drives are missing on several nodes"
 	}

@@ -177,6 +177,8 @@ func TestPendingDataIsNotAssumedToBeSpread(t *testing.T) {
 	c, o := newChangeableCluster(t, "4+2", 7, 2, 2, 2, 2, 2, 2, 2)
 	c.putObjectOn(driveID(0, 0), driveID(0, 1), driveID(1, 0), driveID(1, 1), driveID(2, 0), driveID(2, 1))
 	mustSetScheme(t, o, "8+4")
+	c.countShapes()
+	o = c.newReportingOperator(&fakeWorker{})
 	if nodes := o.Status(t.Context()).Redundancy.MayFail.Nodes; nodes.Reads != 1 {
 		t.Errorf("reads tolerate the loss of %d nodes, want 1", nodes.Reads)
 	}
@@ -221,14 +223,14 @@ func TestDrainWarnsAboutWiderDataAndFewerReplicas(t *testing.T) {
 	if text := strings.Join(change.Warnings, "\n"); err != nil || !strings.Contains(text, "still has scheme 4+2") || !strings.Contains(text, "fewer than their 5 replicas") {
 		t.Errorf("warnings %q, %v", text, err)
 	}
-	if may := o.Status(t.Context()).Redundancy.MayFail; may.Drives.Reads != 2 {
+	if may := c.newReportingOperator(&fakeWorker{}).Status(t.Context()).Redundancy.MayFail; may.Drives.Reads != 2 {
 		t.Errorf("during the drain, tolerance is %+v", may.Drives)
 	}
 }
 
 func TestThreeNodesKeepWritingWithANarrowerScheme(t *testing.T) {
 	c, o := newChangeableCluster(t, "4+2", 5, 2, 2, 2)
-	if s := o.Status(t.Context()); *s.Redundancy.MayFail.Nodes != (Tolerance{1, 1}) {
+	if s := c.newReportingOperator(&fakeWorker{}).Status(t.Context()); *s.Redundancy.MayFail.Nodes != (Tolerance{1, 1}) {
 		t.Errorf("tolerance %+v", s.Redundancy.MayFail.Nodes)
 	}
 	c.kill([]id.Drive{driveID(2, 0), driveID(2, 1)}...)

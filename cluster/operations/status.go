@@ -48,6 +48,9 @@ type Status struct {
 	RepairedDrives int64 `json:"healed"`
 	// Trouble describes the problems that are not notices, except for reduced redundancy.
 	Trouble []string `json:"trouble,omitempty"`
+
+	// survivesNodeLoss is set if the placement of all data tolerates the loss of any node.
+	survivesNodeLoss bool
 	// dataProblems holds the entries of Trouble that affect stored data.
 	dataProblems []string
 	// repaired is set if no automatic repairs remain. Some objects may still be corrupt.
@@ -148,12 +151,16 @@ type Redundancy struct {
 	// LostDrives is the number of lost drives whose data has not been fully rebuilt yet.
 	LostDrives int     `json:"lost_drives"`
 	MayFail    MayFail `json:"may_fail"`
+	// LowerBound is set while the placement of some data or the extent of damage is not known, so that
+	// the cluster may tolerate more failures than MayFail reports. A read tolerance of 0 then does
+	// not promise that all data is readable.
+	LowerBound bool `json:"may_fail_is_lower_bound,omitempty"`
 	// CorruptDrives is the number of drives whose metadata is corrupt and waiting to be rebuilt.
 	CorruptDrives int `json:"corrupt_drives,omitempty"`
 }
 
 // MayFail gives the number of additional simultaneous failures that the cluster tolerates in the
-// worst case. Nodes and Zones are nil if there is only one node or zone.
+// worst case, for the weakest data that exists. Nodes and Zones are nil if there is only one node or zone.
 type MayFail struct {
 	Drives Tolerance  `json:"drives"`
 	Nodes  *Tolerance `json:"nodes,omitempty"`

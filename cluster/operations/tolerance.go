@@ -4,31 +4,40 @@ import (
 	"bytes"
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
-	"holdfast/cluster/shardmove"
-	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
 
-// Fault tolerance is derived from the placement rules, without inspecting individual objects. The
-// calculation makes two assumptions. First, the shards of every object are spread evenly over the
-// nodes and zones. Second, some object had a shard on every offline or lost drive.
-//
-// The result is the minimum over all schemes in use. It may be optimistic until rebalancing
-// finishes, because data that was written during a node outage is spread over fewer nodes.
+// Read tolerance is the tolerance of the weakest data that exists. The groups count their data by
+// shape (see package fsm), and the drives that are down and the known damage are subtracted from
+// each shape in the worst way. While the counts are incomplete, shapes that are at least as weak as
+// the data take their place, and the result is a lower bound.
 
-// failureDomain returns the name of the failure domain that contains a drive. The domain is the
-// drive itself, its node or its zone.
-type failureDomain func(d *cluster.DriveView) string
+// failureDomain is a kind of unit that can fail.
+type failureDomain int
 
-func driveDomain(d *cluster.DriveView) string { return d.ID.String() }
-func nodeDomain(d *cluster.DriveView) string  { return d.Node.String() }
-func zoneDomain(d *cluster.DriveView) string  { return d.Zone }
+const (
+	driveDomain failureDomain = iota
+	nodeDomain
+	zoneDomain
+)
+
+// of returns the name of the drive, node or zone that contains d.
+func (f failureDomain) of(d *cluster.DriveView) string {
+	switch f {
+	case nodeDomain:
+		return d.Node.String()
+	case zoneDomain:
+		return d.Zone
+	}
+	return d.ID.String()
+}
 
 func isInUse(d *cluster.DriveView) bool {
 	return d.State != metapb.Drive_GONE && d.State != metapb.Drive_RETIRED
@@ -43,7 +52,7 @@ func (cs *clusterState) faultTolerance(repairsQueued bool) MayFail {
 	}
 	nodes, zones := map[string]bool{}, map[string]bool{}
 	for _, d := range cs.filterDrives(isInUse) {
-		nodes[nodeDomain(d)], zones[zoneDomain(d)] = true, true
+		nodes[nodeDomain.of(d)], zones[zoneDomain.of(d)] = true, true
 	}
 	if len(nodes) > 1 {
 		t := cs.tolerance(nodeDomain, repairsQueued)
@@ -61,70 +70,55 @@ func (cs *clusterState) tolerance(domain failureDomain, repairsQueued bool) Tole
 	return Tolerance{Reads: min(groups, cs.readTolerance(domain, repairsQueued)), Writes: min(groups, cs.writeTolerance(domain))}
 }
 
-// readTolerance returns how many failure domains can fail without making any data unreadable.
+// readTolerance returns how many failure domains can fail without making any data unreadable. If
+// cs.data is nil, the result is a projection for evenly spread data.
+//
+// A negative result raises a critical problem, so it is not returned merely because the placement
+// is unknown, or because damaged data might also have shards on the drives that are down. Repair
+// checks such data, and reports it if it is unreadable.
 func (cs *clusterState) readTolerance(domain failureDomain, repairsQueued bool) int {
-	var all []int
-	amounts := cs.usage.ByScheme(cs.View.SchemePolicy())
-	for _, s := range cs.schemesInUse() {
-		n := cs.schemeReadTolerance(s, domain, repairsQueued)
-		if cs.usage.Counted && !slices.ContainsFunc(amounts, func(a shardmove.SchemeAmount) bool { return a.Scheme == s && a.Count > 0 }) {
-			n = max(0, n) // no data has the cluster's scheme yet, so none can be unreadable
-		}
-		all = append(all, n)
+	data := cs.data
+	if data == nil {
+		return cs.weakest(cs.evenShapes(), domain, nil, damage{queued: repairsQueued})
 	}
-	return slices.Min(all)
+	if len(data.shapes) == 0 { // there is no data yet, so none can be unreadable
+		return max(0, cs.weakest(cs.evenShapes(), domain, nil, damage{}))
+	}
+	known := data.damage
+	known.queued = known.queued || repairsQueued
+	n := cs.weakest(data.shapes, domain, nil, known)
+	switch {
+	case n > 0 && (data.unbounded || data.crowded && domain != driveDomain):
+		return 0
+	case n >= 0:
+		return n
+	case data.exact:
+		return min(0, cs.weakest(data.shapes, domain, nil, damage{}))
+	}
+	return min(0, cs.weakest(cs.evenShapes(), domain, nil, damage{}))
 }
 
-// schemeReadTolerance is like readTolerance, but covers only the data that has scheme s.
-func (cs *clusterState) schemeReadTolerance(s erasure.Scheme, domain failureDomain, repairsQueued bool) int {
-	spread := cs.shardSpread(s)
-	missing, onNode := cs.maxMissingShards(s, spread, nil)
-	if repairsQueued {
-		missing = max(missing, 1)
+// evenShapes returns the shapes that the stored data would have if it were evenly spread. It omits
+// the cluster's scheme if all data is known to have other schemes.
+func (cs *clusterState) evenShapes() (shapes []dataShape) {
+	schemes, amounts := cs.schemesInUse(), cs.usage.ByScheme(cs.View.SchemePolicy())
+	if cs.usage.Counted && len(amounts) == len(schemes)-1 && len(amounts) > 0 {
+		schemes = schemes[1:]
 	}
-	held, inZone := map[string]int{}, map[string]int{} // shard counts for a worst-case object
-	for _, d := range cs.filterDrives(isInUse) {
-		if d.Metadata || !cs.Alive(d.ID) || onNode[d.Node] >= max(1, spread.MaxOnNode) || inZone[d.Zone] >= max(1, spread.MaxInZone) {
-			continue
-		}
-		onNode[d.Node]++
-		inZone[d.Zone]++
-		held[domain(d)]++
+	for _, s := range schemes {
+		shapes = append(shapes, cs.evenShape(s))
 	}
-	return worstCaseFailures(held, s.M-missing)
+	return shapes
 }
 
-// maxMissingShards returns how many shards of one object could be missing, in total and per node,
-// if the drives in alsoLost failed too.
-func (cs *clusterState) maxMissingShards(s erasure.Scheme, spread placement.Spread, alsoLost map[id.Drive]bool) (total int, perNode map[id.Node]int) {
-	perNode = map[id.Node]int{}
-	for i := range cs.View.Drives {
-		d := &cs.View.Drives[i]
-		if d.Metadata || d.State == metapb.Drive_RETIRED || isInUse(d) && cs.Alive(d.ID) && !alsoLost[d.ID] {
-			continue
-		}
-		if perNode[d.Node] < max(1, spread.MaxOnNode) {
-			perNode[d.Node]++
-			total++
-		}
+// weakest returns the lowest tolerance of the shapes, if the drives in alsoLost failed too.
+func (cs *clusterState) weakest(shapes []dataShape, domain failureDomain, alsoLost map[id.Drive]bool, known damage) int {
+	isDown := func(d *cluster.DriveView) bool { return !isInUse(d) || !cs.Alive(d.ID) || alsoLost[d.ID] }
+	least := math.MaxInt
+	for i := range shapes {
+		least = min(least, shapes[i].tolerance(domain, isDown, known))
 	}
-	return total + max(0, s.Shards()-spread.Placed), perNode
-}
-
-// shardSpread returns the distribution of an object's shards over the active drives, including
-// unreachable drives. If s is an earlier, wider scheme that does not fit on the active drives, the
-// draining drives are included too, because they still hold shards of that scheme.
-func (cs *clusterState) shardSpread(s erasure.Scheme) placement.Spread {
-	spread := placement.ComputeSpread(cs.candidates(nil), s.Shards(), s.M)
-	if spread.Placed < s.Shards() && s.Shards() > cs.View.Scheme.Shards() {
-		spread = placement.ComputeSpread(cs.Candidates(func(id.Drive) bool { return true }), s.Shards(), s.M)
-	}
-	// Data that awaits re-encoding is not rebalanced, so a node or zone can hold up to m of its
-	// shards. Data that exceeds this limit is reported as crowded.
-	if slices.ContainsFunc(cs.usage.ByScheme(cs.View.SchemePolicy()), func(a shardmove.SchemeAmount) bool { return a.Scheme == s && a.Pending.Count > 0 }) {
-		spread.MaxOnNode, spread.MaxInZone = max(spread.MaxOnNode, s.M), max(spread.MaxInZone, s.M)
-	}
-	return spread
+	return least
 }
 
 // writeTolerance returns how many failure domains can fail without leaving too few drives for
@@ -134,7 +128,7 @@ func (cs *clusterState) writeTolerance(domain failureDomain) int {
 	members, onNode := map[string][]*placement.Candidate{}, map[id.Node]int{}
 	for i := range candidates {
 		if c := &candidates[i]; c.Healthy {
-			name := domain(cs.Drive(c.ID))
+			name := domain.of(cs.Drive(c.ID))
 			members[name] = append(members[name], c)
 			onNode[c.Node]++
 		}
@@ -179,9 +173,11 @@ func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDom
 	readyVoters, total, unheard := map[string]int{}, 0, 0
 	all := voters(g)
 	for i := range all {
-		if m := all[i]; !m.Ready() {
-			// A newly elected leader has not received responses from its followers yet. Treat the
-			// group as available, but do not assume that it can tolerate a failure.
+		d := cs.Drive(all[i].Drive)
+		if m := all[i]; !m.Ready() || d != nil && !cs.Alive(d.ID) {
+			// A newly elected leader has not received responses from its followers yet, and any leader
+			// may not have noticed that a drive is offline. Treat the group as available, but do not
+			// rely on such a member to tolerate a failure.
 			if m.Uninformed = false; m.Ready() {
 				unheard++
 			}
@@ -189,8 +185,8 @@ func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDom
 		}
 		total++
 		name := all[i].Drive.String()
-		if d := cs.Drive(all[i].Drive); d != nil {
-			name = domain(d)
+		if d != nil {
+			name = domain.of(d)
 		}
 		readyVoters[name]++
 	}
@@ -208,13 +204,7 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	if spare < 0 {
 		return -1
 	}
-	sizes := make([]int, 0, len(domainSizes))
-	for _, size := range domainSizes {
-		sizes = append(sizes, size)
-	}
-	slices.Sort(sizes)
-	slices.Reverse(sizes)
-	for _, size := range sizes {
+	for _, size := range descending(domainSizes) {
 		if spare -= size; spare < 0 {
 			return n
 		}
@@ -223,52 +213,19 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	return n
 }
 
-// checkLossTolerance returns an error if losing the given drives would cause data loss or leave a
-// group without a quorum. It takes into account the drives that are already missing.
-//
-// numQueued is the number of objects or parts waiting for repair. reportsMissing is set if a node
-// did not report its repair queue. balanced is set if all data is known to be placed correctly.
-func (cs *clusterState) checkLossTolerance(lost map[id.Drive]bool, numQueued int64, reportsMissing, balanced bool) error {
-	alive, instead := false, "bring other missing drives back first, or wait for the repair (`holdfast admin repair status`)"
-	for d := range lost {
-		if cs.Alive(d) {
-			alive, instead = true, "drain it instead, which moves the data first"
+// reportUnreadableData lowers the read tolerance if repair or a scrub has found data that is
+// unreadable, or whose bad shards it cannot identify.
+func (s *Status) reportUnreadableData() {
+	may, limit := &s.Redundancy.MayFail, math.MaxInt
+	switch {
+	case s.Repair.LostData+s.Repair.UnavailableData+s.Scrub.DamagedObjects > 0:
+		limit = -1
+	case s.Repair.DisputedData+s.Scrub.Undecided > 0:
+		limit = 0
+	}
+	for _, t := range []*Tolerance{&may.Drives, may.Nodes, may.Zones, may.DataDrives, may.MetadataDrives} {
+		if t != nil {
+			t.Reads = min(t.Reads, limit)
 		}
 	}
-	for _, s := range cs.schemesInUse() {
-		spread := cs.shardSpread(s)
-		// Until the data is balanced, a live node may hold more than its share of an object's shards.
-		// This does not matter for a dead node, whose shards are already missing.
-		if alive && !balanced {
-			spread.MaxOnNode = s.Shards()
-		}
-		after, _ := cs.maxMissingShards(s, spread, lost)
-		// The repair queue matters only when live drives are removed. The queued data is on drives that
-		// responded, so removing a dead drive does not affect that data.
-		if alive && (numQueued > 0 || reportsMissing) {
-			after++
-		}
-		if after > s.M {
-			if alive && numQueued > 0 {
-				return reject(CodeWouldLoseData, "data could be lost: %d objects are waiting for repair, and scheme %s tolerates %d missing shards per object. Wait for the repair (`holdfast admin repair status`), or drain instead", numQueued, s, s.M)
-			}
-			if alive && !balanced {
-				return reject(CodeWouldLoseData, "data could be lost: rebalancing has not finished (`holdfast admin rebalance status`), so up to %d shards per object would be missing, and scheme %s tolerates %d. Drain instead, which moves the data first", after, s, s.M)
-			}
-			return reject(CodeWouldLoseData, "data would be lost: up to %d shards per object would be missing, and scheme %s tolerates %d. To avoid this, %s", after, s, s.M, instead)
-		}
-	}
-	for i := range cs.groups {
-		g := &cs.groups[i]
-		all, left := voters(g), 0
-		for j := range all {
-			if all[j].Ready() && !lost[all[j].Drive] {
-				left++
-			}
-		}
-		if quorum := len(all)/2 + 1; left < quorum {
-			return reject(CodeWouldLoseMajority, "metadata would be lost: only %d of %d replicas of metadata group %d would remain, and it needs %d. To avoid this, %s", left, len(all), g.Group, quorum, instead)
-		}
-	}
-	return nil
 }

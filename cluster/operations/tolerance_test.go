@@ -142,7 +142,7 @@ func checkFailureSets(t *testing.T, p *clusterState, placed [][]id.Drive, domain
 	t.Helper()
 	units := map[string][]id.Drive{}
 	for _, d := range p.filterDrives(func(d *cluster.DriveView) bool { return p.Alive(d.ID) }) {
-		units[domain(d)] = append(units[domain(d)], d.ID)
+		units[domain.of(d)] = append(units[domain.of(d)], d.ID)
 	}
 	names := slices.Sorted(maps.Keys(units))
 	for set := range 1 << len(names) {

@@ -148,7 +148,7 @@ func (u *Upgrade) setMayStop(s *Status) {
 		if r := s.Redundancy; r.AwaitingRepair > 0 && r.OfflineDrives == 0 && u.anyNodeRuns("0.2.0") {
 			u.Wait = append(u.Wait, "0.2.0 may have written corrupt shards that it cannot repair. If the count in `holdfast admin repair status` does not fall for 15 minutes, continue with the upgrade; `holdfast admin scrub --deep` repairs them afterwards")
 		}
-	case !s.Rebalance.Surveyed:
+	case !s.Rebalance.Surveyed && s.Redundancy.LowerBound:
 		u.Wait = []string{"the cluster is still checking whether data written while a node was down is spread over enough nodes"}
 	case s.Rebalance.CrowdedData > 0:
 		u.Wait = []string{"some data cannot be read without one of the nodes: it was written while another one was down, and is being moved"}
@@ -158,11 +158,22 @@ func (u *Upgrade) setMayStop(s *Status) {
 		if s.Rebalance.WaitingShards > 0 {
 			u.Wait = append(u.Wait, "some shards cannot move, because no drive can accept them: add drives, or free up space on full ones")
 		}
-	case nodes.Reads < 1:
+	case !s.survivesNodeLoss:
 		u.Wait = []string{"reads would fail, because the remaining nodes do not have enough of the data"}
 	}
 	u.MayStop = len(u.Wait) == 0
 	u.WritesPause = nodes == nil || nodes.Writes < 1
+}
+
+// survivesNodeLoss reports whether the placement of the data and metadata tolerates the loss of any
+// node. It ignores damage: an upgrade waits until repair is idle, and data that repair has abandoned
+// must not block the upgrade forever.
+func (cs *clusterState) survivesNodeLoss() bool {
+	data := *cs.data
+	data.damage = damage{}
+	undamaged := *cs
+	undamaged.data = &data
+	return undamaged.tolerance(nodeDomain, false).Reads > 0
 }
 
 func (u *Upgrade) anyNodeRuns(version string) bool {

@@ -110,7 +110,8 @@ export async function pollAdmin(session, what, signal) {
  * @property {Drive[]} drives
  * @property {{number: number, leader?: string, trouble?: string[]}[]} groups
  * @property {{full: boolean, below: number, away_drives: number, away_shards: number,
- *   lost_drives: number, corrupt_drives?: number, may_fail: {drives: Tolerance, nodes?: Tolerance,
+ *   lost_drives: number, corrupt_drives?: number, may_fail_is_lower_bound?: boolean,
+ *   may_fail: {drives: Tolerance, nodes?: Tolerance,
  *   zones?: Tolerance}}} redundancy
  * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number,
  *   rebuilt_bytes?: number, bytes_per_second?: number, eta_seconds?: number, limit_bytes_per_second?: number,

@@ -60,6 +60,9 @@ function Health({ status: s, was }) {
   const { total_bytes: total, free_bytes: free, away_bytes: away, usable_free_bytes: room } = s.capacity;
   const safe = Math.min(may.drives.reads, may.drives.writes);
   const tolerances = [tolerance('drive', may.drives), ...(may.nodes ? [tolerance('node', may.nodes)] : []), ...(may.zones ? [tolerance('zone', may.zones)] : [])];
+  if (s.redundancy.may_fail_is_lower_bound) {
+    tolerances.push(t`This is a lower bound, because the state of some data is not known yet`);
+  }
   const used = total - away - free;
   return html`<div class="cards">
       <section class="card fact"><h2>Redundancy${was}</h2><p class=${full ? 'figure good' : 'figure warn'}>${full ? t`Full` : t`Reduced`}</p><p class="muted small">${full ? t`Every object has all of its shards.` : redundancy(s)}</p></section>
