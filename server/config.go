@@ -23,6 +23,9 @@ import (
 	"holdfast/internal/audit"
 	"holdfast/internal/release"
 	"holdfast/internal/secret"
+	"holdfast/meta/client"
+	"holdfast/meta/replica"
+	nodeclient "holdfast/node/client"
 	"holdfast/node/drive"
 	"holdfast/object"
 	"holdfast/seal/kms/vault"
@@ -170,6 +173,11 @@ type Ready struct {
 	Operator *operations.Operator
 	Reviver  *revive.Reviver
 	Lost     admin.LostVersionFinder
+	// Metadata, Groups and LocalDrives give direct access to the records, replicas and shards, so that
+	// the simulation can verify the status.
+	Metadata    *client.Client
+	Groups      *replica.Host
+	LocalDrives *nodeclient.Drives
 	// Permissions lists the permission that each route requires.
 	Permissions []permissions.Row
 }

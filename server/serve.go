@@ -154,6 +154,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	s.cancelStartup.Store(nil)
 	info.Drives, info.Scheme = len(s.core.storage.routes.All()), s.directory.View().Scheme
 	info.Engine, info.Operator, info.Reviver = s.engine.Load(), s.operator, s.reviver
+	info.Metadata, info.Groups, info.LocalDrives = s.core.meta, s.core.storage.host, s.core.storage.routes
 	info.Lost, info.Permissions = lostObjects{s}, s.frontend.routePermissions()
 	facts := []any{"address", info.Address, "drives", info.Drives, "scheme", info.Scheme.String(), "version", cfg.Version}
 	if info.CA != "" {

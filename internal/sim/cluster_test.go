@@ -69,6 +69,7 @@ type cluster struct {
 	aged           bool     // the servers use small limits; see formAgedCluster
 	sequential     bool     // faults are injected one at a time
 	crashed        sync.Map // engines of crashed processes, which keep running in isolation
+	auditor        *auditor // nil unless statuses are being verified
 }
 
 // node is a simulated machine that runs a series of server processes.
@@ -76,6 +77,7 @@ type node struct {
 	c          *cluster
 	name       string
 	ip         string
+	zone       string
 	home       string       // directory of the current process, copied from the previous one
 	generation int          // number of processes that have exited
 	data       []string     // drive directory names within home
@@ -108,6 +110,11 @@ func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 		t.Fatal(err)
 	}
 	shape := shapes[r.IntN(len(shapes))]
+	if c.scriptedFault() == slowRepair {
+		shape = [2]int{4, 2}
+	} else if c.scriptedFault() == newZones && shape[0] == 1 {
+		shape = [2]int{3, 1}
+	}
 	if *onlyShape != "" {
 		if _, err := fmt.Sscanf(*onlyShape, "%dx%d", &shape[0], &shape[1]); err != nil {
 			t.Fatalf("-shape %s: %v", *onlyShape, err)
@@ -127,19 +134,25 @@ func newCluster(t *testing.T, seed uint64, dir string, h *history) *cluster {
 // addNodes creates nodes without starting them.
 func (c *cluster) addNodes(nodes, drives int) {
 	for range nodes {
-		c.nodesCreated++
-		node := &node{c: c, name: fmt.Sprint("node", c.nodesCreated), ip: fmt.Sprintf("10.0.0.%d", c.nodesCreated)}
-		node.home = filepath.Join(c.dir, node.name, "0")
-		for d := range drives {
-			node.data = append(node.data, fmt.Sprint("drive", d+1))
-		}
-		if *withMetadataDrives {
-			node.data = append(node.data, metadataDrivePrefix+"1")
-		}
-		c.mu.Lock()
-		c.nodes = append(c.nodes, node)
-		c.mu.Unlock()
+		c.addNodeIn("", drives)
 	}
+}
+
+// addNodeIn creates a node in a zone without starting it.
+func (c *cluster) addNodeIn(zone string, drives int) *node {
+	c.nodesCreated++
+	node := &node{c: c, zone: zone, name: fmt.Sprint("node", c.nodesCreated), ip: fmt.Sprintf("10.0.0.%d", c.nodesCreated)}
+	node.home = filepath.Join(c.dir, node.name, "0")
+	for d := range drives {
+		node.data = append(node.data, fmt.Sprint("drive", d+1))
+	}
+	if *withMetadataDrives {
+		node.data = append(node.data, metadataDrivePrefix+"1")
+	}
+	c.mu.Lock()
+	c.nodes = append(c.nodes, node)
+	c.mu.Unlock()
+	return node
 }
 
 // shapes lists cluster sizes as {nodes, drives per node}.
@@ -151,6 +164,8 @@ func (c *cluster) logEvent(format string, args ...any) {
 
 func (c *cluster) run() {
 	c.formAgedCluster()
+	stopAudit := c.startAudit()
+	defer stopAudit()
 	stop, stopChanges := c.startLoad(), func() {}
 	if c.seed%4 < 2 { // half of the seeds, with both kinds of fault injection
 		stopChanges = c.startSchemeChanges()
@@ -158,13 +173,16 @@ func (c *cluster) run() {
 	if c.sequential {
 		c.runSingleFaults()
 	} else {
+		endScriptedFault := c.startScriptedFault()
 		c.runRandomFaults()
+		endScriptedFault()
 	}
 	stopChanges()
 	stop()
 	c.finishReplacement()
 	c.awaitRecovery()
 	c.awaitScheme()
+	stopAudit()
 	c.verify()
 }
 
@@ -198,12 +216,8 @@ func (c *cluster) allServing() bool {
 
 // engine returns the engine of the first ready node, starting at index n, or nil if none is ready.
 func (c *cluster) engine(n int) *object.Engine {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for i := range c.nodes {
-		if r := c.nodes[(n+i)%len(c.nodes)].readyServer(); r != nil {
-			return r.Engine
-		}
+	if r := c.serverAt(n); r != nil {
+		return r.Engine
 	}
 	return nil
 }
@@ -212,11 +226,20 @@ func (c *cluster) engine(n int) *object.Engine {
 func (c *cluster) status() *operations.Status {
 	for _, n := range c.nodes {
 		if r := n.readyServer(); r != nil {
-			s := r.Operator.Status(c.t.Context())
-			return &s
+			return c.statusFrom(r)
 		}
 	}
 	return nil
+}
+
+// statusFrom returns the status that a server reports, and submits it to the auditor.
+func (c *cluster) statusFrom(r *server.Ready) *operations.Status {
+	began := time.Now()
+	s := r.Operator.Status(c.t.Context())
+	if _, crashed := c.crashed.Load(r.Engine); c.auditor != nil && !crashed {
+		c.auditor.submit(&s, began)
+	}
+	return &s
 }
 
 // isHealthy reports whether all nodes are ready, redundancy is full, and every group has a leader.
@@ -281,6 +304,7 @@ func (n *node) start() {
 	cfg.Network.RepairAfter = c.repairAfter
 	if len(c.nodes) > 1 {
 		cfg.Network.Expect, cfg.Network.Name, cfg.Network.Advertise = len(c.nodes), n.name, n.ip
+		cfg.Network.Zone = n.zone
 		cfg.Network.Peer, cfg.Network.Gossip = n.ip+":9001", n.ip+":9002"
 		for _, o := range c.nodes {
 			cfg.Network.Join = append(cfg.Network.Join, o.ip+":9001")

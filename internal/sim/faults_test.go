@@ -249,6 +249,7 @@ func (c *cluster) corruptDrive(n *node, drive int, choose func(*rand.Rand, strin
 		return false
 	}
 	c.everCorrupted = true
+	c.auditor.exemptCorrupted(n, d)
 	damaged, before := bytesAround(path, off), c.corruption
 	name, err := filepath.Rel(n.home, path)
 	if err != nil {

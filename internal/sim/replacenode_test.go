@@ -15,8 +15,7 @@ func replaceNode(c *cluster, old *node) bool {
 		return false
 	}
 	c.leaving = old
-	c.addNodes(1, len(old.data))
-	fresh := c.nodes[len(c.nodes)-1]
+	fresh := c.addNodeIn(old.zone, len(old.data))
 	c.logEvent("%s joins to replace %s", fresh.name, old.name)
 	fresh.start()
 	c.schedule(c.randomDuration(20*time.Second), func() {
@@ -36,7 +35,7 @@ func (c *cluster) drainLeavingNode() (removed bool, err error) {
 		return false, errNoReadyNode
 	}
 	known := false
-	for _, n := range s.Operator.Status(c.t.Context()).Nodes {
+	for _, n := range c.statusFrom(s).Nodes {
 		if n.Name != c.leaving.name {
 			continue
 		}
@@ -68,5 +67,7 @@ func (c *cluster) finishReplacement() {
 	}
 	c.logEvent("%s is removed", old.name)
 	old.stop()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.nodes = slices.DeleteFunc(c.nodes, func(n *node) bool { return n == old })
 }

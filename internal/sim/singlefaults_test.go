@@ -168,6 +168,7 @@ func corruptWithDeadDrive(c *cluster, n *node) bool {
 // corruptTables corrupts all tables of a node's first drive.
 func (c *cluster) corruptTables(n *node) {
 	c.everCorrupted = true
+	c.auditor.exemptCorrupted(n, n.drives()[0])
 	c.logEvent("all tables of %s of %s are damaged", n.data[0], n.name)
 	for _, path := range tableFiles(n.drives()[0]) {
 		// Badger may have compacted the table away
