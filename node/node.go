@@ -134,6 +134,10 @@ type Status struct {
 	ReadErrors int64
 }
 
+// ResumeBytes returns the free space at which a full drive with the given reserve accepts shards again.
+// It is a quarter more than the reserve.
+func ResumeBytes(reserve int64) int64 { return reserve + reserve/4 }
+
 // ReadErrorDays is the period of Status.ReadErrors. It spans several scrubs.
 const ReadErrorDays = 30
 

@@ -57,7 +57,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		dial = s.dialPeer
 	}
 	r, err := repair.New(repair.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, LocalDrives: c.storage.routes.All, Placer: c.placer, Layout: s.directory,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, LocalDrives: c.storage.routes.All, Layout: s.directory,
 		Groups: host, Dial: dial, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
 		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading,
 		ScrubInterval: s.cfg.ScrubInterval, ScrubDrive: c.storage.opener.VerifyAndRepair, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect,
@@ -69,7 +69,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		s.network.repairs.Attach(r)
 	}
 	b, err := rebalance.New(rebalance.Config{
-		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Groups: host, Members: groupMembers,
+		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Repairs: r, Groups: host, Members: groupMembers,
 		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, LeaderState: host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
@@ -90,7 +90,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	c.repair, c.rebalance, c.replicas, c.lifecycle = r, b, replicas, l
 	s.jobs = jobs.New(host, s.cfg.Logger)
 	s.mu.Unlock()
-	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, b.Run, replicas.Run, members.KeepRegistered)
+	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, func(ctx context.Context) { b.Run(ctx, s.jobs) }, replicas.Run, members.KeepRegistered)
 	if l != nil {
 		extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, l.Job()) })
 	}

@@ -87,7 +87,9 @@ func printRepair(w *display.Screen, s *operations.Status) {
 		t := display.NewTable("DRIVE", "NODE", "PATH", "UNREACHABLE FOR", "REBUILD IN", ">SHARDS")
 		for _, d := range r.Waiting {
 			begins := display.Duration(d.GivenUp.Sub(s.At))
-			if d.TooFewDrives {
+			if d.NoSpace {
+				begins = "not enough space"
+			} else if d.TooFewDrives {
 				begins = "too few drives"
 			}
 			shards := "-" // the drive has not reported a shard count since the node started

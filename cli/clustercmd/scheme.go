@@ -151,7 +151,7 @@ func waitForScheme(ctx context.Context, s *session.Session, plan *operations.Sch
 // isBlockedByLostData reports whether a scheme change is complete except for unreadable data.
 func isBlockedByLostData(st *operations.Status) bool {
 	s := st.Schemes
-	return s.GroupsLeft == 0 && s.LeftCount > 0 && s.LeftCount <= min(s.Failed, st.Repair.LostData)
+	return s.GroupsLeft == 0 && s.LeftCount > 0 && s.LeftCount <= min(s.Failed+s.Waiting, st.Repair.LostData)
 }
 
 func printSchemePlan(w *display.Screen, p *operations.SchemePlan) {
@@ -219,6 +219,10 @@ func formatReencoding(st *operations.Status) string {
 		parts = append(parts, "PAUSED")
 	case s.EtaSeconds > 0:
 		parts = append(parts, display.Rate(s.BytesPerSecond), "about "+display.Duration(time.Duration(s.EtaSeconds)*time.Second)+" left")
+	case s.NoSpace > 0:
+		parts = append(parts, display.Count(s.NoSpace)+" waiting for free space")
+	case s.TooFewDrives > 0:
+		parts = append(parts, display.Count(s.TooFewDrives)+" waiting for more drives")
 	case s.Waiting > 0 || s.LeftCount > 0 && s.WriteScheme != "":
 		parts = append(parts, "waiting for offline or full drives")
 	}

@@ -80,6 +80,7 @@ func (o *Operator) findDataProblems(cs *clusterState, reports []nodeReport, s *S
 // findOtherProblems returns the problems that findDataProblems does not, and sets s.Backup.
 func (o *Operator) findOtherProblems(cs *clusterState, reports []nodeReport, s *Status) (l health.List) {
 	cs.addSpaceProblem(&l, s.Capacity)
+	cs.addRebuildProblem(&l)
 	for i := range cs.View.Drives {
 		cs.addDriveWarnings(&l, &cs.View.Drives[i])
 	}
@@ -315,7 +316,8 @@ func (o *Operator) repairStatus(cs *clusterState, reports []nodeReport) RepairSt
 			s.Lost = append(s.Lost, LostDrive{Drive: d.ID.String(), Node: cs.nodeName(d.Node), Path: d.Status.Path, Removed: d.Removed})
 		case isInUse(d) && !cs.Alive(d.ID):
 			s.Waiting = append(s.Waiting, OfflineDrive{Drive: d.ID.String(), Node: cs.nodeName(d.Node), Path: d.Status.Path, Since: d.Since.UTC(),
-				GivenUp: d.Since.Add(after).UTC(), TooFewDrives: !cs.CanRebuild(d.ID), Shards: d.Status.Shards, Error: d.Status.Reason})
+				GivenUp: d.Since.Add(after).UTC(), TooFewDrives: !cs.CanRebuild(d.ID) || cs.lacksRebuildSpace(d), NoSpace: cs.lacksRebuildSpace(d),
+				Shards: d.Status.Shards, Error: d.Status.Reason})
 		}
 	}
 	return s

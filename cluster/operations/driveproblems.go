@@ -3,12 +3,14 @@ package operations
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/health"
 	"holdfast/internal/plaintext"
+	"holdfast/internal/quantity"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -41,6 +43,8 @@ func (cs *clusterState) addDriveProblem(l *health.List, d *cluster.DriveView, re
 		remedy := fmt.Sprintf("If it is not back within %s, its data will be rebuilt on other drives", formatDuration(repairDelay))
 		if !cs.CanRebuild(d.ID) {
 			remedy = fmt.Sprintf("Bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", cs.View.Scheme)
+		} else if cs.lacksRebuildSpace(d) {
+			remedy = "Bring its node back or add drives, because the other drives have too little space to rebuild its data"
 		}
 		l.Add(health.DriveUnreachable, subject, remedy, "%s is unreachable since %s UTC%s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason))
 	case d.Status.ReadOnly && d.Metadata:
@@ -49,6 +53,21 @@ func (cs *clusterState) addDriveProblem(l *health.List, d *cluster.DriveView, re
 		l.Add(health.DriveFull, subject, "Delete objects, add drives, or move other files off its file system", "%s is full: %s", name, d.Status.Reason)
 	case cs.Disposition(d.ID) == shardmove.Leaving && cs.View.Settings.GetRebalancePaused():
 		l.Add(health.RebalancePaused, subject, "Run `holdfast admin rebalance resume`", "%s cannot be drained, because data movement is paused", name)
+	}
+}
+
+// lacksRebuildSpace reports whether only a lack of space keeps d from being rebuilt with the rest of its
+// node.
+func (cs *clusterState) lacksRebuildSpace(d *cluster.DriveView) bool {
+	return !d.Metadata && isInUse(d) && cs.IsNodeDown(d.ID) && cs.CanRebuild(d.ID) && cs.RebuildShortfall(cs.usage) > 0
+}
+
+// addRebuildProblem adds a problem if the shards of the nodes that are down do not fit on the other drives.
+func (cs *clusterState) addRebuildProblem(l *health.List) {
+	if i := slices.IndexFunc(cs.View.Drives, func(d cluster.DriveView) bool { return cs.lacksRebuildSpace(&d) }); i >= 0 {
+		n := cs.View.Drives[i].Node
+		l.Add(health.RebuildBlocked, health.Subject{Node: n.String()}, "Bring the node back, add drives or delete objects",
+			"the data of node %s will not be rebuilt, because the other drives need about %s more free space", cs.nodeName(n), quantity.FormatBytes(cs.RebuildShortfall(cs.usage)))
 	}
 }
 

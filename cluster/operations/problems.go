@@ -127,6 +127,13 @@ func (s *Status) addJobProblems(l *health.List) {
 	if c := s.Schemes; c != nil && c.Failed > 0 {
 		l.Add(health.ReencodeFailing, wholeCluster(), "Fix the cause; they are retried automatically", "%d objects or parts could not be re-encoded: %s", c.Failed, c.LastError)
 	}
+	if c := s.Schemes; c != nil && c.NoSpace > 0 {
+		l.Add(health.ReencodeBlocked, wholeCluster(), "Delete objects or add drives",
+			"%d objects or parts cannot get scheme %s, because too few drives have free space", c.NoSpace, s.Scheme)
+	} else if c != nil && c.TooFewDrives > 0 {
+		l.Add(health.ReencodeBlocked, wholeCluster(), "Bring drives back, add more, or choose a narrower scheme",
+			"%d objects or parts cannot get scheme %s, because too few drives are left", c.TooFewDrives, s.Scheme)
+	}
 	if s.Backup != nil && s.Backup.Overdue {
 		l.Add(health.BackupOverdue, wholeCluster(), "Run `holdfast admin metadata backup` to write it or see why it fails", "the metadata backup is overdue")
 	}

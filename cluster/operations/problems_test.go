@@ -14,6 +14,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/metabackup"
+	"holdfast/cluster/rebalance"
 	"holdfast/erasure"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
@@ -123,6 +124,17 @@ func faultsByCode() map[health.Code]fault {
 			v.editView = func(view *cluster.View) {
 				view.Settings, view.Drives[0].State = &metapb.Settings{RebalancePaused: true}, metapb.Drive_DRAINING
 			}
+		},
+		health.RebuildBlocked: func(v *rpcCluster) {
+			v.allowSchemeChanges()
+			v.putSizedObjectOn(10 << 20)
+			v.kill(driveID(2, 0), driveID(2, 1))
+		},
+		health.ReencodeBlocked: func(v *rpcCluster) {
+			v.workers[1].progress.Reencode = rebalance.ReencodeProgress{Waiting: 1, NoSpace: 1}
+			v.allowSchemeChanges()
+			v.putSizedObjectOn(10 << 20)
+			v.editView = func(view *cluster.View) { view.Scheme = erasure.Scheme{K: 4, M: 2} }
 		},
 		health.ReencodeFailing: func(v *rpcCluster) {
 			v.workers[1].progress.Reencode.Failed = 1

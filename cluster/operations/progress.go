@@ -106,7 +106,7 @@ func (o *Operator) Progress() Progress {
 		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses && len(p.Corrupt) == 0
 		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
 		p.Repair.RebuiltBytes, p.Repair.LeftBytes, p.Repair.BytesPerSecond = st.RebuiltBytes, st.QueuedBytes, st.BytesPerSecond
-		p.Repair.UnavailableData = st.Unavailable
+		p.Repair.UnavailableData, p.MostDamaged = st.Unavailable, st.MostDamaged
 		p.Scrub = o.localScrubStatus(st)
 	}
 	if o.cfg.Rebalance == nil {
@@ -120,6 +120,7 @@ func (o *Operator) Progress() Progress {
 		BytesPerSecond: r.BytesPerSecond,
 	}
 	p.Reencode = ReencodeReport{BytesPerSecond: r.Reencode.BytesPerSecond, Waiting: r.Reencode.Waiting, Failed: r.Reencode.Failed, LastError: r.Reencode.LastError}
+	p.Reencode.NoSpace, p.Reencode.TooFewDrives = r.Reencode.NoSpace, r.Reencode.TooFewDrives
 	p.Layout = r.Layout
 	p.Leaving = make(map[string]DrainRemainder, len(r.Drives))
 	for d, l := range r.Drives {

@@ -9,7 +9,6 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/kind"
-	"holdfast/internal/quantity"
 	"holdfast/internal/release"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
@@ -133,9 +132,10 @@ func (o *Operator) planScheme(ctx context.Context, cs *clusterState, s erasure.S
 	plan.Changed = s != cs.View.Scheme || !cs.UsesRoles() && plan.After.Replicas != plan.Before.Replicas
 	plan.Weaker = plan.Changed && (s.M < cs.View.Scheme.M || toleratesLess(&plan.After.MayFail, &plan.Before.MayFail))
 	before, after := cs.usage.Pending(next.View.SchemePolicy())
-	if plan.Changed && plan.After.UsableFreeBytes < 0 && after.Stored > before.Stored {
-		return SchemePlan{}, reject(CodeNoSpace, "with scheme %s the drives hold %s of objects, which is %s too little; add drives first",
-			s, quantity.FormatBytes(plan.After.UsableBytes), quantity.FormatBytes(-plan.After.UsableFreeBytes))
+	if plan.Changed && before.Count > 0 {
+		if err := o.checkReencodingSpace(ctx, cs, next, &plan); err != nil {
+			return SchemePlan{}, err
+		}
 	}
 	plan.Count, plan.Bytes, plan.WriteBytes, plan.TemporaryBytes = before.Count, before.Bytes, after.Stored, before.Stored
 	if rate := o.reencodingRate(next); rate > 0 && after.Stored > 0 {
@@ -182,7 +182,7 @@ func (cs *clusterState) schemeWarnings(next *clusterState, plan *SchemePlan) (wa
 		warnings = append(warnings, "data movement is paused; to start, run `holdfast admin rebalance resume`")
 	}
 	if s.StoredBytes(plan.After.UsableFreeBytes) < plan.TemporaryBytes {
-		warnings = append(warnings, "the drives may fill up while old shards wait to be deleted; lower `holdfast admin rebalance rate`")
+		warnings = append(warnings, "space is short, so re-encoding will pause while old shards wait to be deleted, and take longer")
 	}
 	if old := cs.View.Scheme; 0 < s.M && s.M < old.M {
 		warnings = append(warnings, fmt.Sprintf("each object has %s instead of %d", pluralize(s.M, "parity shard"), old.M))

@@ -9,6 +9,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"holdfast/cluster"
 	"holdfast/cluster/rebalance"
 	"holdfast/erasure"
 	"holdfast/internal/id"
@@ -98,6 +99,23 @@ func TestSetSchemeRejections(t *testing.T) {
 		"no data shards":            {"4+2", "0+2", []int{2, 2, 2}, nil, CodeInvalid},
 		"writes would stop":         {"1+2", "2+4", []int{2, 2, 2}, func(c *fakeCluster) { c.kill(driveID(1, 0), driveID(1, 1), driveID(2, 0), driveID(2, 1)) }, CodeTooFewDrives},
 		"the objects would not fit": {"4+2", "1+5", []int{2, 2, 2}, func(c *fakeCluster) { c.putSizedObjectOn(1200) }, CodeNoSpace},
+		"no room for the first object": {"2+2", "4+2", []int{2, 2, 2}, func(c *fakeCluster) {
+			c.putSizedObjectOn(1<<20, driveID(0, 0), driveID(0, 1), driveID(1, 0), driveID(2, 0))
+			c.editView = func(v *cluster.View) {
+				for i := range v.Drives {
+					v.Drives[i].CapacityBytes, v.Drives[i].Status.TotalBytes, v.Drives[i].Status.FreeBytes = 1<<30, 1<<30, 1<<20
+				}
+			}
+		}, CodeNoSpace},
+		"a wider scheme needs the small drives": {"2+2", "4+2", []int{6}, func(c *fakeCluster) {
+			c.putSizedObjectOn(1<<20, driveID(0, 0), driveID(0, 1), driveID(0, 2), driveID(0, 3))
+			c.editView = func(v *cluster.View) {
+				for i := range v.Drives {
+					size := []int64{1 << 30, 1 << 10}[i/4]
+					v.Drives[i].CapacityBytes, v.Drives[i].Status.TotalBytes, v.Drives[i].Status.FreeBytes = size, size, size/2
+				}
+			}
+		}, CodeNoSpace},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c, o := newChangeableCluster(t, test.from, 5, test.perNode...)

@@ -33,6 +33,9 @@ type SchemeStatus struct {
 	Waiting   int64  `json:"waiting_count,omitempty"`
 	Failed    int64  `json:"failed_count,omitempty"`
 	LastError string `json:"last_error,omitempty"`
+	// NoSpace and TooFewDrives are the parts of Waiting that need more space and more drives.
+	NoSpace      int64 `json:"no_space_count,omitempty"`
+	TooFewDrives int64 `json:"too_few_drives_count,omitempty"`
 	// Replicas is the number of voters that each metadata group should have, and GroupsLeft is the
 	// number of groups that do not have them yet.
 	Replicas   int `json:"replicas"`
@@ -67,6 +70,8 @@ const (
 type ReencodeReport struct {
 	BytesPerSecond int64  `json:"bytes_per_second,omitempty"`
 	Waiting        int64  `json:"waiting,omitempty"`
+	NoSpace        int64  `json:"no_space,omitempty"`
+	TooFewDrives   int64  `json:"too_few_drives,omitempty"`
 	Failed         int64  `json:"failed,omitempty"`
 	LastError      string `json:"last_error,omitempty"`
 }
@@ -152,12 +157,13 @@ func (cs *clusterState) schemeStatus(reports []nodeReport) *SchemeStatus {
 	for i := range reports {
 		if r := &reports[i].Reencode; s.LeftCount > 0 {
 			s.BytesPerSecond, s.Waiting, s.Failed = s.BytesPerSecond+r.BytesPerSecond, s.Waiting+r.Waiting, s.Failed+r.Failed
+			s.NoSpace, s.TooFewDrives = s.NoSpace+r.NoSpace, s.TooFewDrives+r.TooFewDrives
 			if r.Failed > 0 {
 				s.LastError = r.LastError
 			}
 		}
 	}
-	if s.BytesPerSecond > 0 && !cs.View.Settings.GetRebalancePaused() {
+	if s.BytesPerSecond > 0 && s.Waiting == 0 && !cs.View.Settings.GetRebalancePaused() {
 		s.EtaSeconds = (after.Stored + s.BytesPerSecond - 1) / s.BytesPerSecond
 	}
 	if now := cs.writeScheme(); now != cs.View.Scheme {

@@ -211,8 +211,9 @@ type OfflineDrive struct {
 	Since   time.Time `json:"since"`       // as seen by the reporting node
 	GivenUp time.Time `json:"given_up_at"` // when the drive will be marked as lost, by the reporting node's clock
 	// TooFewDrives is set if the drive will not be marked as lost, because too few other drives
-	// remain.
+	// remain or have space. NoSpace is also set in the second case.
 	TooFewDrives bool   `json:"too_few_drives,omitempty"`
+	NoSpace      bool   `json:"no_space,omitempty"`
 	Shards       int64  `json:"shards"`         // last known shard count
 	Node         string `json:"node,omitempty"` // node name
 	Path         string `json:"path,omitempty"`

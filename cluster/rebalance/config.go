@@ -21,12 +21,25 @@ type Shards interface {
 	RebuildVerified(ctx context.Context, ref fanout.Ref, missing []int, targets []id.Drive) error
 }
 
+// Repairs is the interface to the repair queues. It is implemented by *repair.Repairer.
+type Repairs interface {
+	// Queue adds data that has a shard on a lost drive to the queue of its group.
+	Queue(ctx context.Context, group uint32, ids [][]byte) error
+	// SetUnplaceable records how much such data was not queued, because no drive can receive the shard.
+	SetUnplaceable(group uint32, count int64)
+	// IsBusy reports whether the queue of a group is long and making progress.
+	IsBusy(group uint32) bool
+	// Overdue returns the value for shardmove.Conditions.Overdue.
+	Overdue() []id.Drive
+}
+
 // Config holds the dependencies and settings of a Rebalancer.
 type Config struct {
 	Metadata shardmove.Metadata
 	Shards   Shards
 	Drives   shardmove.DriveResolver
 	Layout   shardmove.Layout
+	Repairs  Repairs
 	// Groups reports which groups this node leads.
 	Groups shardmove.Groups
 	// Members maps each group in the cluster to the drives that hold its replicas. Groups that do
@@ -53,7 +66,7 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if err := kind.Require("rebalance", c, "Metadata", "Shards", "Drives", "Layout", "Groups", "Members"); err != nil {
+	if err := kind.Require("rebalance", c, "Metadata", "Shards", "Drives", "Layout", "Repairs", "Groups", "Members"); err != nil {
 		return err
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
@@ -80,16 +93,6 @@ const (
 	// Concurrency matters for small shards, because moving one consists mostly of waiting for
 	// commits on the drive and in the group.
 	maxConcurrentMoves = 8
-	// surveyBatchSeconds is how long the rebalancer surveys groups before it starts moving their
-	// shards. A small cluster is fully surveyed within this time, so the total work is known from
-	// the start. In a large cluster, each batch consists of a single group.
-	surveyBatchSeconds = 60
-	// maxRetryInterval is the maximum delay before failed work is retried.
-	maxRetryInterval = 10 * time.Minute
-	// surveyInterval is how often the records are scanned for misplaced shards while the cluster is
-	// unchanged. These scans are needed because a write uses a substitute drive when the selected
-	// drive is slow. While a drive is draining, maxRetryInterval applies instead.
-	surveyInterval = 24 * time.Hour
 	// drainCheckInterval is how often the rebalancer checks whether a draining drive is empty.
 	drainCheckInterval = 10 * time.Second
 )

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
@@ -96,17 +97,18 @@ func (m versionedMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.
 const testGroups = 3
 
 type testEnv struct {
-	t      *testing.T
-	meta   *metatest.Groups
-	routes *client.Drives
-	layout *fakeLayout
-	shards *fanout.Fanout
-	engine *object.Engine
-	drives map[id.Drive]*nodetest.Drive
-	bodies map[string][]byte
-	rng    *rand.Rand
-	damage atomic.Int64 // number of missing shards reported by readers
-	scheme erasure.Scheme
+	t       *testing.T
+	meta    *metatest.Groups
+	routes  *client.Drives
+	layout  *fakeLayout
+	shards  *fanout.Fanout
+	engine  *object.Engine
+	drives  map[id.Drive]*nodetest.Drive
+	bodies  map[string][]byte
+	rng     *rand.Rand
+	damage  atomic.Int64 // number of missing shards reported by readers
+	scheme  erasure.Scheme
+	repairs fakeRepairs
 }
 
 func must(t *testing.T, err error) {
@@ -120,6 +122,10 @@ func newTestEnv(t *testing.T, scheme erasure.Scheme, nodes, drives int) *testEnv
 	w := &testEnv{t: t, meta: metatest.New(testGroups), routes: client.NewDrives(), layout: &fakeLayout{}, drives: map[id.Drive]*nodetest.Drive{},
 		bodies: map[string][]byte{}, rng: rand.New(rand.NewPCG(1, uint64(nodes))), scheme: scheme}
 	w.layout.view = &cluster.View{Version: 1, Cluster: id.Cluster{1}, Scheme: scheme, Settings: &metapb.Settings{}}
+	for g := range uint32(testGroups) {
+		_, err := w.meta.Apply(t.Context(), g+1, &metapb.Command{Op: &metapb.Command_CountData{CountData: &metapb.CountData{}}})
+		must(t, err)
+	}
 	for range nodes {
 		w.addNode(drives)
 	}
@@ -276,7 +282,7 @@ func (e *testEnv) countMisplaced() (n int) {
 }
 
 func (e *testEnv) config() Config {
-	return Config{Metadata: versionedMetadata{e.meta, e.layout}, Shards: e.shards, Drives: e.routes, Layout: e.layout,
+	return Config{Metadata: versionedMetadata{e.meta, e.layout}, Shards: e.shards, Drives: e.routes, Layout: e.layout, Repairs: &e.repairs,
 		Groups: staticGroups{}, Members: staticGroups{}.members}
 }
 
@@ -301,6 +307,41 @@ func (staticGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) err
 	return errors.New("unexpected replica move")
 }
 
+type leadership interface{ IsLeader(uint32) bool }
+
+type jobGroups struct{ leadership }
+
+func (jobGroups) Groups() uint32 { return testGroups }
+
+// fakeRepairs records what the scan hands to repair.
+type fakeRepairs struct {
+	mu      sync.Mutex
+	queued  map[id.Data]int
+	overdue []id.Drive
+}
+
+func (f *fakeRepairs) Queue(_ context.Context, _ uint32, ids [][]byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.queued == nil {
+		f.queued = map[id.Data]int{}
+	}
+	for _, data := range ids {
+		f.queued[id.Data(data)]++
+	}
+	return nil
+}
+
+func (f *fakeRepairs) countQueued() int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.queued)
+}
+
+func (f *fakeRepairs) SetUnplaceable(uint32, int64) {}
+func (f *fakeRepairs) IsBusy(uint32) bool           { return false }
+func (f *fakeRepairs) Overdue() []id.Drive          { return f.overdue }
+
 // start runs a Rebalancer until stop is called.
 func (e *testEnv) start(cfg Config) (b *Rebalancer, stop func()) {
 	e.t.Helper()
@@ -310,7 +351,7 @@ func (e *testEnv) start(cfg Config) (b *Rebalancer, stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		b.Run(ctx)
+		b.Run(ctx, jobs.New(jobGroups{cfg.Groups}, b.cfg.Logger))
 	}()
 	return b, func() {
 		cancel()

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"holdfast/cluster/planner"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
@@ -44,14 +45,17 @@ func TestHungDriveDoesNotBlockOtherMoves(t *testing.T) {
 	}
 }
 
-// countMisplacedExcept counts the misplaced shards, ignoring moves from or to the hung drive.
+// countMisplacedExcept counts the data that can move without the hung drive.
 func (e *testEnv) countMisplacedExcept(hung id.Drive) (n int) {
-	p := newPlanner(shardmove.NewDriveSet(e.layout.View()), func(id.Drive) bool { return true })
+	set := shardmove.NewDriveSet(e.layout.View())
+	drives := set.PlannerDrives(shardmove.Conditions{})
+	for i := range drives {
+		drives[i].Online = drives[i].ID != hung
+	}
+	cluster := planner.New(set.View.SchemePolicy(), drives)
 	for _, ref := range e.refs() {
-		for _, m := range p.plan(ref).moves {
-			if m.from != hung && m.to != hung {
-				n++
-			}
+		if cluster.Next(ref).Action == planner.Move {
+			n++
 		}
 	}
 	return n

@@ -22,6 +22,9 @@ func (p smallPages) Query(ctx context.Context, group uint32, q *metapb.Query) (*
 	return p.Metadata.Query(ctx, group, q)
 }
 
+// noMembers disables the scans for retirement.
+func noMembers(context.Context) map[uint32][]id.Drive { return nil }
+
 // startLargeDrain starts a drain in which the survey of each group takes about 100 seconds.
 func startLargeDrain(t *testing.T) (w *testEnv, b *Rebalancer, leaving id.Drive) {
 	w = newTestEnv(t, scheme42, 3, 3)
@@ -30,7 +33,7 @@ func startLargeDrain(t *testing.T) (w *testEnv, b *Rebalancer, leaving id.Drive)
 	w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
 	cfg := w.config()
 	cfg.Metadata, cfg.recordsPerSecond = smallPages{cfg.Metadata}, 1
-	cfg.Members = func(context.Context) map[uint32][]id.Drive { return nil } // disables the scans for retirement
+	cfg.Members = noMembers
 	b, stop := w.start(cfg)
 	t.Cleanup(stop)
 	return w, b, leaving

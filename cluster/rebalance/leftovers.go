@@ -32,6 +32,8 @@ type leftoverSet struct {
 	deleteAt map[leftover]time.Time
 }
 
+func newLeftoverSet() *leftoverSet { return &leftoverSet{deleteAt: map[leftover]time.Time{}} }
+
 func (l *leftoverSet) add(item leftover, due time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

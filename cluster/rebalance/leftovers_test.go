@@ -67,8 +67,7 @@ func TestShardMovedBackDuringDeletionIsQueuedForRepair(t *testing.T) {
 			b.deleteLeftovers(t.Context())
 		} else {
 			meta.beforeSwap = func() { must(t, w.drives[old].Delete(t.Context(), []node.Shard{s})) }
-			f := b.driveSets.Current()
-			must(t, b.relocate(t.Context(), newPlanner(f, b.acceptsShardsFunc(f)), ref, back))
+			must(t, b.relocate(t.Context(), ref, back))
 		}
 		if _, err := w.drives[old].Stat(t.Context(), s); err == nil {
 			t.Fatal("the shard was not deleted")

@@ -3,6 +3,9 @@ package rebalance
 import (
 	"time"
 
+	"holdfast/cluster/planner"
+	"holdfast/cluster/shardmove"
+	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 )
 
@@ -48,9 +51,9 @@ type ReencodeProgress struct {
 	Count, Bytes int64
 	// BytesPerSecond is the recent rate at which new shards are written.
 	BytesPerSecond int64
-	// Waiting is the number of data IDs that the last scans skipped, because a drive that they need
-	// is offline, full or nonexistent.
-	Waiting int64
+	// Waiting is the number of data IDs that are blocked. NoSpace and TooFewDrives count those of
+	// them that are not just waiting for an offline drive.
+	Waiting, NoSpace, TooFewDrives int64
 	// Failed is the number of data IDs whose last attempt failed, and LastError is the cause of one
 	// such failure. They are retried.
 	Failed    int64
@@ -62,68 +65,159 @@ type Remaining struct {
 	Shards, Bytes int64
 }
 
-// surveyCounts holds the results of surveying one or more groups.
-type surveyCounts struct {
-	scanned       int64
-	shards, bytes int64 // totals for the misplaced shards
-	movable       int64 // misplaced shards that have a target drive
-	blocked       int64 // shards that must wait for a repair
-	crowded       int64
-	gain          map[id.Drive]int64 // target bytes minus current bytes, per drive
-	remaining     map[id.Drive]Remaining
+// counts holds the part of a survey that Progress reports.
+type counts struct {
+	scanned   int64
+	waiting   int64 // misplaced shards that cannot move
+	crowded   int64
+	gain      map[id.Drive]int64 // target bytes minus current bytes, per drive
+	remaining map[id.Drive]Remaining
+	blocked   map[planner.Reason]int64 // data IDs that cannot be re-encoded
 }
 
-func newSurveyCounts() *surveyCounts {
-	return &surveyCounts{gain: map[id.Drive]int64{}, remaining: map[id.Drive]Remaining{}}
+func newCounts() counts {
+	return counts{gain: map[id.Drive]int64{}, remaining: map[id.Drive]Remaining{}, blocked: map[planner.Reason]int64{}}
 }
 
-func (c *surveyCounts) add(other *surveyCounts) {
-	c.scanned, c.shards, c.bytes = c.scanned+other.scanned, c.shards+other.shards, c.bytes+other.bytes
-	c.movable, c.blocked, c.crowded = c.movable+other.movable, c.blocked+other.blocked, c.crowded+other.crowded
-	for d, n := range other.gain {
-		c.gain[d] += n
+func (c *counts) add(drives *shardmove.DriveSet, ref fanout.Ref, step *planner.Step) {
+	if c.scanned++; exceedsNodeTolerance(drives, ref) {
+		c.crowded++
 	}
-	for d, l := range other.remaining {
-		c.remaining[d] = Remaining{Shards: c.remaining[d].Shards + l.Shards, Bytes: c.remaining[d].Bytes + l.Bytes}
+	size := ref.Layout.ShardLen()
+	for _, i := range step.Misplaced {
+		d := ref.Drives[i]
+		c.remaining[d] = Remaining{c.remaining[d].Shards + 1, c.remaining[d].Bytes + size}
+	}
+	if step.Action == planner.Blocked && step.Reason != planner.Reclaiming {
+		if c.waiting += int64(len(step.Misplaced)); step.Pending {
+			c.blocked[step.Reason]++
+		}
+	}
+	if len(step.Misplaced) == 0 || step.Action == planner.Rebuild {
+		return
+	}
+	for i, d := range step.Goal {
+		if c.gain[ref.Drives[i]] -= size; !d.IsZero() {
+			c.gain[d] += size
+		}
 	}
 }
 
-// minBytesToMove returns the minimum number of bytes that must move for every drive to reach its
-// target size.
-func (c *surveyCounts) minBytesToMove() (n int64) {
-	for _, gain := range c.gain {
-		n += max(0, gain)
+// exceedsNodeTolerance reports whether any node holds more than m shards of the data. This can
+// happen to data written while another node was offline.
+func exceedsNodeTolerance(drives *shardmove.DriveSet, ref fanout.Ref) bool {
+	shards := map[id.Node]int{}
+	for _, d := range ref.Drives {
+		if v := drives.Drive(d); v != nil && v.Node != (id.Node{}) {
+			if shards[v.Node]++; shards[v.Node] > ref.Layout.M {
+				return true
+			}
+		}
 	}
-	return n
+	return false
+}
+
+// publish replaces the survey of a group, or removes it if v is nil.
+func (r *Rebalancer) publish(group uint32, v *survey) {
+	led := r.ledGroups()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	old := r.surveys[group]
+	if delete(r.surveys, group); v == nil {
+		return
+	}
+	if r.surveys[group] = v; old != nil && v.steps > 0 {
+		v.failed, v.lastError = old.failed, old.lastError
+	}
+	p, total := &r.progress, r.sumLocked(led, v.state.key)
+	if !r.busy && total.LeftShards > 0 {
+		p.MovedShards, p.MovedBytes = 0, 0
+		r.cfg.Logger.Info("moving shards to balance the drives")
+	}
+	// MinBytes is fixed by the first survey of each group after a change.
+	if len(v.remaining) > 0 && (!r.busy || old == nil || old.state.key != v.state.key) {
+		p.MinBytes = p.MovedBytes + total.MinBytes
+	}
+	busy := total.LeftShards > 0 || r.busy && !total.Surveyed
+	if r.busy && !busy {
+		r.cfg.Logger.Info("all shards are in place", "moved_shards", p.MovedShards, "moved_bytes", p.MovedBytes, "least_bytes", p.MinBytes)
+	}
+	r.busy = busy
+}
+
+// sumLocked returns the work that remains in the given groups. Its MinBytes is the number of bytes that
+// must still move for every drive to reach its target size.
+func (r *Rebalancer) sumLocked(groups []uint32, key shardmove.Fingerprint) Progress {
+	p, gain := Progress{Surveyed: true, Drives: map[id.Drive]Remaining{}}, map[id.Drive]int64{}
+	for _, g := range groups {
+		v := r.surveys[g]
+		if p.Surveyed = p.Surveyed && v != nil && !v.stale && v.state.key == key; v == nil {
+			continue
+		}
+		p.Scanned, p.WaitingShards, p.Crowded = p.Scanned+v.scanned, p.WaitingShards+v.waiting, p.Crowded+v.crowded
+		for d, left := range v.remaining {
+			p.LeftShards, p.LeftBytes = p.LeftShards+left.Shards, p.LeftBytes+left.Bytes
+			p.Drives[d] = Remaining{p.Drives[d].Shards + left.Shards, p.Drives[d].Bytes + left.Bytes}
+		}
+		for d, n := range v.gain {
+			gain[d] += n
+		}
+		e := &p.Reencode
+		for _, n := range v.blocked {
+			e.Waiting += n
+		}
+		e.NoSpace, e.TooFewDrives = e.NoSpace+v.blocked[planner.NoSpace], e.TooFewDrives+v.blocked[planner.TooFewDrives]
+		if e.Failed += v.failed; v.failed > 0 {
+			e.LastError = v.lastError.Error()
+		}
+	}
+	for _, n := range gain {
+		p.MinBytes += max(0, n)
+	}
+	return p
+}
+
+// recordMove updates the progress after a shard has moved.
+func (r *Rebalancer) recordMove(v *survey, m relocation, bytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress.MovedShards, r.progress.MovedBytes = r.progress.MovedShards+1, r.progress.MovedBytes+bytes
+	v.gain[m.from], v.gain[m.to] = v.gain[m.from]+bytes, v.gain[m.to]-bytes
+	if left := v.remaining[m.from]; left.Shards > 1 {
+		v.remaining[m.from] = Remaining{left.Shards - 1, max(0, left.Bytes-bytes)}
+	} else {
+		delete(v.remaining, m.from)
+	}
+	r.meter.Add(r.cfg.Now(), bytes)
+}
+
+func (r *Rebalancer) recordReencoded(newBytes int64) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.progress.Reencode.Count++
+	r.progress.Reencode.Bytes += newBytes
+}
+
+// recordFailures stores the re-encodings that failed in a pass.
+func (r *Rebalancer) recordFailures(v *survey, failed int64, lastError error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	v.failed, v.lastError = failed, lastError
 }
 
 // Progress returns a snapshot of the rebalancing progress.
 func (r *Rebalancer) Progress() Progress {
-	version, key, led := r.driveSets.Current().View.Version, r.currentFingerprint(), r.ledGroups()
+	drives, led := r.driveSets.Current(), r.ledGroups()
+	key := drives.Fingerprint(r.space.hasRoomFunc())
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.progress
-	p.Layout, p.Surveyed = version, r.shardCoverage.isCurrent(key, led)
-	p.Paused = r.paused()
-	p.Limit = r.rateLimit()
-	p.BytesPerSecond = r.meter.Rate(r.cfg.Now())
+	p, done := r.sumLocked(led, key), &r.progress
+	p.MovedShards, p.MovedBytes, p.MinBytes = done.MovedShards, done.MovedBytes, done.MinBytes
+	p.Reencode.Count, p.Reencode.Bytes = done.Reencode.Count, done.Reencode.Bytes
+	p.Layout, p.Paused, p.Limit = drives.View.Version, r.paused(), r.rateLimit()
+	p.BytesPerSecond, p.Reencode.BytesPerSecond = r.meter.Rate(r.cfg.Now()), r.reencodeMeter.Rate(r.cfg.Now())
 	if p.BytesPerSecond > 0 && p.LeftBytes > 0 && !p.Paused {
 		p.Eta = time.Duration(float64(p.LeftBytes) / float64(p.BytesPerSecond) * float64(time.Second)).Round(time.Second)
 	}
-	p.Drives = make(map[id.Drive]Remaining, len(r.remaining))
-	for d, l := range r.remaining {
-		if l != (Remaining{}) {
-			p.Drives[d] = l
-		}
-	}
-	for _, g := range led {
-		p.Crowded += r.crowded[g]
-		last := r.reencodeResults[g]
-		p.Reencode.Waiting, p.Reencode.Failed = p.Reencode.Waiting+last.waiting, p.Reencode.Failed+last.failed
-		if last.lastError != nil {
-			p.Reencode.LastError = last.lastError.Error()
-		}
-	}
-	p.Reencode.BytesPerSecond = r.reencodeMeter.Rate(r.cfg.Now())
 	return p
 }

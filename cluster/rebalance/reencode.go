@@ -20,12 +20,28 @@ import (
 // stripe or to commit the shards.
 const stallTimeout = 10 * time.Minute
 
-var errStalled = errors.New("a drive is not responding")
+var (
+	errStalled     = errors.New("a drive is not responding")
+	errDataChanged = errors.New("rebalance: re-encoding was superseded, or the data was deleted")
+)
 
 // reencoding describes one attempt to re-encode data with a different scheme.
 type reencoding struct {
 	from fanout.Ref // the current shards; those on lost drives are omitted
 	to   fanout.Ref // the new shards, in a generation that is reserved for this attempt
+	// release returns the space that was set aside for the attempt.
+	release func(done bool)
+}
+
+func (r *Rebalancer) newReencoding(from, to fanout.Ref, release func(bool)) reencoding {
+	drives, overdue := r.driveSets.Current(), r.cfg.Repairs.Overdue()
+	from.Drives = slices.Clone(from.Drives)
+	for i, d := range from.Drives {
+		if !drives.Alive(d) && (drives.Disposition(d) == shardmove.Lost || slices.Contains(overdue, d)) {
+			from.Drives[i] = id.Drive{}
+		}
+	}
+	return reencoding{from, to, release}
 }
 
 // targetBytes returns the size of the new shards.

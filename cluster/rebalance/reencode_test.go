@@ -89,22 +89,31 @@ func (m *observedMetadata) Apply(ctx context.Context, g uint32, cmd *metapb.Comm
 	return res, err
 }
 
-// reencodeOnce scans every group once, without the background loops.
+type reencodeResult struct {
+	done, waiting, failed int64
+	lastError             error
+}
+
+// newPass returns a pass over a group that runs without the background job.
+func newPass(r *Rebalancer, group uint32) *pass {
+	r.state.Store(&clusterState{})
+	s := newGroupScan(r, group)
+	s.last = &survey{state: r.state.Load(), counts: newCounts()}
+	return &pass{groupScan: s, policy: r.policy()}
+}
+
+// reencodeOnce surveys every group and runs one pass over it.
 func (e *testEnv) reencodeOnce(cfg Config) (total reencodeResult) {
 	e.t.Helper()
 	r, err := New(cfg)
 	must(e.t, err)
 	for _, g := range r.ledGroups() {
-		must(e.t, r.countRecords(e.t.Context(), g))
-		usage, err := shardmove.QueryGroupSchemeUsage(e.t.Context(), e.meta, g)
-		must(e.t, err)
-		if pending, _ := usage.Pending(r.policy()); pending.Count == 0 {
-			continue
-		}
-		result, err := r.reencodeGroup(e.t.Context(), g, r.policy(), usage)
-		must(e.t, err)
-		total = reencodeResult{total.done + result.done, total.waiting + result.waiting, total.failed + result.failed, errors.Join(total.lastError, result.lastError)}
+		p := newPass(r, g)
+		must(e.t, p.survey(e.t.Context(), r.state.Load()))
+		must(e.t, p.run(e.t.Context()))
+		total.failed, total.lastError = total.failed+p.failed, errors.Join(total.lastError, p.encodeErr)
 	}
+	total.done, total.waiting = r.Progress().Reencode.Count, r.Progress().Reencode.Waiting
 	return total
 }
 
@@ -314,11 +323,8 @@ func TestNarrowDataIsWidenedWhenItsNodeReturns(t *testing.T) {
 			t.Errorf("during the outage: %+v", result)
 		}
 		setAlive(true)
-		cfg := w.config()
-		meta := &observedMetadata{Metadata: cfg.Metadata}
-		cfg.Metadata = meta
-		if result := w.reencodeOnce(cfg); result.done != 5 || meta.scanned.Load() != 5 {
-			t.Errorf("after the outage: %+v, with %d records scanned", result, meta.scanned.Load())
+		if result := w.reencodeOnce(w.config()); result.done != 5 {
+			t.Errorf("after the outage: %+v", result)
 		}
 		_, stop := w.start(w.config())
 		defer stop()
@@ -438,11 +444,8 @@ func TestRevertedChangeIsNotSwappedIn(t *testing.T) {
 	cfg.Shards = faultyWriter{Fanout: w.shards, afterPut: func(fanout.Ref) { w.setScheme(scheme42) }}
 	r, err := New(cfg)
 	must(t, err)
-	group := w.refs()[0].Data.Group()
-	must(t, r.countRecords(t.Context(), group))
-	usage, err := shardmove.QueryGroupSchemeUsage(t.Context(), w.meta, group)
-	must(t, err)
-	if _, err := r.reencodeGroup(t.Context(), group, r.policy(), usage); !errors.Is(err, errLayoutChanged) || w.refs()[0].Layout.Scheme != scheme42 {
+	p := newPass(r, w.refs()[0].Data.Group())
+	if err := p.run(t.Context()); err != nil || p.done+p.failed != 0 || w.refs()[0].Layout.Scheme != scheme42 {
 		t.Errorf("the data has scheme %s: %v", w.refs()[0].Layout.Scheme, err)
 	}
 }

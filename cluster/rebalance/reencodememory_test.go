@@ -78,9 +78,9 @@ func TestReencodingMemoryIsIndependentOfRecords(t *testing.T) {
 	w.setScheme(scheme63)
 	r, err := New(cfg)
 	must(t, err)
-	result, err := r.reencodeGroup(t.Context(), 1, r.policy(), shardmove.SchemeUsage{Classes: []*metapb.SchemeUsage{{K: 4, M: 2, SizeClass: 1, Count: late + 1}}})
-	if err != nil || result.done != late+1 {
-		t.Fatalf("%+v, %v", result, err)
+	pass := newPass(r, 1)
+	if err := pass.run(t.Context()); err != nil || pass.done != late+1 {
+		t.Fatalf("%d re-encoded, %v", pass.done, err)
 	}
 	t.Logf("heap after %d records: %d bytes; after %d: %d bytes", early, heap[early], late, heap[late])
 	if grown := heap[late] - heap[early]; grown > (late-early)*id.Size {

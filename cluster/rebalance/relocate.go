@@ -3,11 +3,8 @@ package rebalance
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
@@ -16,68 +13,10 @@ import (
 	"holdfast/node"
 )
 
-// moveGroups scans the groups again and performs all possible moves. It returns the number of
-// shards moved.
-func (r *Rebalancer) moveGroups(ctx context.Context, groups []uint32, key shardmove.Fingerprint) (moved int64, err error) {
-	var done atomic.Int64
-	for _, g := range groups {
-		var tasks errgroup.Group
-		tasks.SetLimit(maxConcurrentMoves)
-		_, err := r.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
-			moves := p.plan(ref).moves
-			if !slices.ContainsFunc(moves, func(m relocation) bool { return !m.to.IsZero() }) {
-				return nil
-			}
-			switch {
-			case r.paused():
-				return errLayoutChanged
-			case !r.leads(g):
-				return errNotLeader
-			}
-			tasks.Go(func() error {
-				done.Add(r.moveData(ctx, p, ref, moves))
-				return nil
-			})
-			return ctx.Err()
-		})
-		_ = tasks.Wait()
-		if err != nil && !errors.Is(err, errNotLeader) {
-			return done.Load(), err
-		}
-	}
-	return done.Load(), nil
-}
-
-// moveData moves the shards of one data ID and returns the number moved. It moves one shard at a
-// time, because each record update succeeds only if the whole record is unchanged. This also
-// minimizes the impact on readers that hold an older record.
-func (r *Rebalancer) moveData(ctx context.Context, p *planner, ref fanout.Ref, moves []relocation) (moved int64) {
-	for _, m := range moves {
-		if m.to.IsZero() || r.leftovers.existsOnTarget(ref, m) || r.hung.IsHung(m.to) || r.hung.IsHung(m.from) && !m.draining {
-			continue
-		}
-		err := r.relocate(ctx, p, ref, m)
-		switch {
-		case err == nil:
-			r.recordMove(m, ref.Layout.ShardLen())
-			ref.Drives = append([]id.Drive(nil), ref.Drives...)
-			ref.Drives[m.index] = m.to
-			moved++
-		// The move was canceled, or the data was changed or deleted concurrently.
-		case ctx.Err() != nil, kind.Is(err, kind.Conflict), kind.Is(err, kind.NotFound):
-			return moved
-		case kind.Is(err, kind.Full):
-			r.mu.Lock()
-			r.fullAt[m.to] = r.cfg.Now()
-			r.mu.Unlock()
-			r.cfg.Logger.Warn("skipping shard moves to a full drive", "drive", m.to)
-			return moved
-		default:
-			r.cfg.Logger.Warn("cannot move a shard; will retry", "shard", relocatedShard(ref, m), "from", m.from, "to", m.to, "error", err)
-			return moved
-		}
-	}
-	return moved
+// relocation describes the move of a shard.
+type relocation struct {
+	index    int
+	from, to id.Drive
 }
 
 func relocatedShard(ref fanout.Ref, m relocation) node.Shard {
@@ -85,13 +24,16 @@ func relocatedShard(ref fanout.Ref, m relocation) node.Shard {
 }
 
 // relocate transfers a shard to its new drive and updates its data record.
-func (r *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m relocation) error {
+func (r *Rebalancer) relocate(ctx context.Context, ref fanout.Ref, m relocation) error {
+	if r.hung.IsHung(m.to) { // the drive may have hung since the move was planned
+		return kind.New(kind.Unavailable, "rebalance: drive %s is not responding", m.to)
+	}
 	size := ref.Layout.ShardLen()
 	throttleTime := time.Duration(float64(size) * float64(maxConcurrentMoves) / float64(max(1, r.rateLimit())) * float64(time.Second))
 	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(size)+2*throttleTime) // allow extra time for rate limiting
 	defer cancel()
 	waitingOn := new(atomic.Pointer[id.Drive]) // the drive to mark as hung if the transfer blocks
-	err := r.hung.Do(ctx, func() []id.Drive { return []id.Drive{*waitingOn.Load()} }, func(ctx context.Context) error { return r.transferShard(ctx, p, ref, m, waitingOn) })
+	err := r.hung.Do(ctx, func() []id.Drive { return []id.Drive{*waitingOn.Load()} }, func(ctx context.Context) error { return r.transferShard(ctx, ref, m, waitingOn) })
 	if err != nil {
 		return err
 	}
@@ -104,9 +46,9 @@ func (r *Rebalancer) relocate(ctx context.Context, p *planner, ref fanout.Ref, m
 
 // transferShard copies a shard to its new drive. If the source cannot be read, it rebuilds the
 // shard on the new drive instead. A rebuild that cannot be verified is left to package repair.
-func (r *Rebalancer) transferShard(ctx context.Context, p *planner, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) error {
+func (r *Rebalancer) transferShard(ctx context.Context, ref fanout.Ref, m relocation, waitingOn *atomic.Pointer[id.Drive]) error {
 	waitingOn.Store(&m.to)
-	sourceOnline := p.drives.Alive(m.from) && !r.hung.IsHung(m.from)
+	sourceOnline := r.driveSets.Current().Alive(m.from) && !r.hung.IsHung(m.from)
 	if sourceOnline {
 		if readable, err := r.copyShard(ctx, ref, m, waitingOn); readable || ctx.Err() != nil {
 			return err

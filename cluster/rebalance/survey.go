@@ -2,110 +2,147 @@ package rebalance
 
 import (
 	"context"
-	"errors"
+	"fmt"
+	"slices"
 	"time"
 
+	"holdfast/cluster/planner"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
-	"holdfast/internal/wait"
-	"holdfast/proto/metapb"
 )
 
-// survey counts the shards to move in the given groups, and returns the number of groups that it
-// surveyed. It stops early once isLongBatch returns true. It returns an error if a group does not
-// respond or the cluster changes during the survey.
-func (r *Rebalancer) survey(ctx context.Context, groups []uint32, key shardmove.Fingerprint) (n int, found *surveyCounts, err error) {
-	found = newSurveyCounts()
-	for r.batchRecords = 0; n < len(groups) && !r.isLongBatch(); n++ {
-		g := groups[n]
-		t := newSurveyCounts()
-		seen, err := r.scanGroup(ctx, g, key, func(p *planner, ref fanout.Ref) error {
-			t.addData(p, ref)
-			return nil
-		})
-		switch {
-		case errors.Is(err, errNotLeader): // the new leader will survey it
-			delete(r.surveys, g)
-		case err != nil:
-			if ctx.Err() == nil && !errors.Is(err, errLayoutChanged) {
-				r.cfg.Logger.Debug("cannot scan a group for shards to move; will retry", "group", g, "error", err)
-			}
-			return n, nil, err
-		default:
-			found.add(t)
-			r.surveys[g] = surveyResult{surveyCounts: t, key: seen, at: r.cfg.Now(), done: t.movable == 0 && t.blocked == 0}
+// longSurvey is the duration above which a survey is too expensive to repeat after every change.
+const longSurvey = 10 * time.Second
+
+// survey is the result of planning every record of a group.
+type survey struct {
+	state    *clusterState // at the start
+	stale    bool          // the cluster changed during the survey, or it covers only some records
+	finished time.Time
+	took     time.Duration
+
+	steps, urgent int64 // data IDs that can be moved or re-encoded, and those of them that are urgent
+	unfinished    int64 // data IDs that have not reached their goal
+	unplaceable   int64 // data IDs on lost drives whose shards no drive can receive
+
+	// The remaining fields are guarded by Rebalancer.mu once the survey has been published.
+	counts
+	failed    int64 // failed re-encodings in the last pass
+	lastError error
+}
+
+func (v *survey) isLong() bool { return v.took >= longSurvey }
+
+func (v *survey) hasWorkLeft() bool { return v.unfinished > 0 }
+
+// survey plans every record of the group, queues the rebuilds, and decides what the scan does next.
+func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
+	r := s.r
+	if s.last == nil && s.position.Surveyed == nil {
+		s.load(ctx)
+	}
+	if s.last != nil && (state.key != s.last.state.key || state.kicks != s.last.state.kicks || state.hasLostSince(s.last.state)) {
+		s.failures = 0
+	}
+	if lost := fmt.Sprint(state.lost); s.position.Lost != lost {
+		s.position.Lost, s.position.Surveyed = lost, nil
+	}
+	v := &survey{state: state, stale: s.position.Surveyed != nil, counts: newCounts()}
+	s.next, s.retryAt = surveying, time.Time{}
+	if err := s.fillSurvey(ctx, v); err != nil {
+		if !isInterruption(err) {
+			s.retryAt = r.cfg.Now().Add(minRetryInterval)
+		}
+		return fmt.Errorf("survey group %d: %w", s.group, err)
+	}
+	v.stale = v.stale || r.state.Load().key != state.key
+	r.cfg.Repairs.SetUnplaceable(s.group, v.unplaceable)
+	s.last = v
+	r.publish(s.group, v)
+	switch s.backOff(); {
+	case v.urgent > 0 && v.urgent < v.steps:
+		s.next = workingOnUrgent
+	case v.steps > 0 || v.stale && v.isLong():
+		s.next = workingOnAll
+	default:
+		s.next = idle
+	}
+	return nil
+}
+
+func (s *groupScan) fillSurvey(ctx context.Context, v *survey) error {
+	r := s.r
+	// Survey one group at a time, so that work can start early. Lost shards are the exception: repair
+	// needs those of all groups together, to rebuild them in the order of the disks.
+	speedup := lostSpeedup
+	if len(v.state.lost) == 0 {
+		if err := r.surveyTurn.Acquire(ctx, 1); err != nil {
+			return err
+		}
+		defer r.surveyTurn.Release(1)
+		speedup, v.state = 1, r.state.Load()
+		if len(v.state.lost) > 0 {
+			return errDriveLost
 		}
 	}
-	return n, found, nil
-}
-
-// isLongBatch reports whether the current batch has scanned so many records that restarting it
-// would be too expensive.
-func (r *Rebalancer) isLongBatch() bool {
-	return r.batchRecords >= surveyBatchSeconds*r.cfg.recordsPerSecond
-}
-
-// scanGroup calls fn for each data record of a group, with a planner for the current cluster state.
-// It returns the fingerprint for which the scan is valid. This is the key argument, or the zero
-// value if the state changed during the scan.
-//
-// A topology change aborts the scan unless isLongBatch returns true. The scan is never aborted
-// because a drive fills up or regains free space, since that can happen repeatedly.
-func (r *Rebalancer) scanGroup(ctx context.Context, group uint32, key shardmove.Fingerprint, fn func(*planner, fanout.Ref) error) (validFor shardmove.Fingerprint, err error) {
-	validFor = key
-	err = shardmove.EachPage(ctx, r.cfg.Metadata, group, shardmove.NewDataScan(id.Drive{}), func(page []*metapb.DataRecord) error {
-		now := r.currentFingerprint()
-		switch {
-		case !r.leads(group):
-			return errNotLeader
-		case now.Topology != key.Topology && !r.isLongBatch():
-			return errLayoutChanged
-		case now != key:
-			validFor = shardmove.Fingerprint{}
+	began := r.cfg.Now()
+	err := s.eachPage(ctx, &s.position.Surveyed, speedup, func(page []fanout.Ref) error {
+		if r.state.Load().hasLostSince(v.state) {
+			return errDriveLost
 		}
-		r.batchRecords += len(page)
-		f := r.driveSets.Current()
-		p := newPlanner(f, r.acceptsShardsFunc(f))
-		for _, d := range page {
-			ref, err := shardmove.RefFromRecord(d)
-			if err != nil {
-				r.cfg.Logger.Error("a data record is corrupt", "group", group, "error", err)
-				continue
+		drives, cluster := r.driveSets.Current(), r.space.snapshot()
+		var rebuilds [][]byte
+		for _, ref := range page {
+			step := cluster.Next(ref)
+			if r.waitsForStandbys(s.group, &step) {
+				step.Action, step.Reason = planner.Blocked, planner.Offline
 			}
-			if err := fn(p, ref); err != nil {
-				return err
+			if v.add(drives, ref, &step) {
+				rebuilds = append(rebuilds, ref.Data[:])
 			}
 		}
-		return wait.Sleep(ctx, time.Duration(len(page))*time.Second/time.Duration(r.cfg.recordsPerSecond))
+		return r.cfg.Repairs.Queue(ctx, s.group, rebuilds)
 	})
-	return validFor, err
+	v.finished, v.took = r.cfg.Now(), r.cfg.Now().Sub(began)
+	return err
 }
 
-func (c *surveyCounts) addData(p *planner, ref fanout.Ref) {
-	c.scanned++
-	plan := p.plan(ref)
-	size := ref.Layout.ShardLen()
-	c.blocked += int64(plan.blocked)
-	if p.exceedsNodeTolerance(ref) {
-		c.crowded++
+// add counts a data ID and its next step. It reports whether the data has to be queued for repair.
+//
+// Data is not queued if no drive can receive the rebuilt shard. Reading it would achieve nothing and
+// delay other repairs. Unreadable data is queued, so that repair reports it.
+func (v *survey) add(drives *shardmove.DriveSet, ref fanout.Ref, step *planner.Step) (repair bool) {
+	v.counts.add(drives, ref, step)
+	switch step.Action {
+	case planner.Nothing:
+		return false
+	case planner.Rebuild: // a shard without a drive has been queued by the command that stored its record
+		v.unfinished++
+		return slices.ContainsFunc(ref.Drives, func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Lost || slices.Contains(v.state.lost, d) })
 	}
-	for _, m := range plan.moves {
-		c.shards, c.bytes = c.shards+1, c.bytes+size
-		c.remaining[m.from] = Remaining{Shards: c.remaining[m.from].Shards + 1, Bytes: c.remaining[m.from].Bytes + size}
-		if !m.to.IsZero() {
-			c.movable++
-		}
+	if v.unfinished++; isWork(step) || step.Reason == planner.Reclaiming {
+		v.steps++
 	}
-	if plan.missing > 0 {
-		return // shards that repair will place are not counted
+	if step.Urgent {
+		v.urgent++
 	}
+	readable := 0
 	for _, d := range ref.Drives {
-		c.gain[d] -= size
-	}
-	for _, d := range plan.wanted {
-		if !d.IsZero() {
-			c.gain[d] += size
+		if drives.Alive(d) {
+			readable++
 		}
 	}
+	if !slices.ContainsFunc(ref.Drives, func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Lost }) {
+		return false
+	}
+	if readable < ref.Layout.K {
+		return true
+	}
+	v.unplaceable++
+	return false
+}
+
+func isWork(step *planner.Step) bool {
+	return step.Action == planner.Move || step.Action == planner.Reencode
 }

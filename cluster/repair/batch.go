@@ -88,19 +88,20 @@ func (r *Repairer) repairBatch(ctx context.Context, batch []*metapb.DataRecord) 
 		return nil
 	}
 	defer r.batchSlots.Release(1)
+	r.refreshPlanner()
 	r.prefetch(ctx, batch)
 	intact := dataSet{}
 	var mu sync.Mutex
-	finish := func(rec *metapb.DataRecord, ok bool, err error) {
-		ok = r.recordOutcome(ctx, rec, ok, err)
+	finish := func(rec *metapb.DataRecord, o outcome, err error) {
+		ok := r.recordOutcome(ctx, rec, o, err)
 		mu.Lock()
 		defer mu.Unlock()
 		intact[dataIDOf(rec)] = ok
 	}
-	rest := r.rebuildInOnePass(ctx, batch, func(rec *metapb.DataRecord, err error) { finish(rec, true, err) })
+	rest := r.rebuildInOnePass(ctx, batch, func(rec *metapb.DataRecord, err error) { finish(rec, outcome{intact: true}, err) })
 	r.forEachRepair(ctx, rest, func(rec *metapb.DataRecord) {
-		ok, err := r.repairData(ctx, rec)
-		finish(rec, ok, err)
+		o, err := r.repairData(ctx, rec)
+		finish(rec, o, err)
 	})
 	maps.DeleteFunc(intact, func(_ id.Data, ok bool) bool { return !ok })
 	return intact
@@ -116,7 +117,7 @@ func (r *Repairer) prefetch(ctx context.Context, batch []*metapb.DataRecord) {
 		if err != nil {
 			continue
 		}
-		missing := r.shardsWithoutDrive(ref)
+		missing := r.missingShards(ref)
 		if len(missing) > ref.Layout.M {
 			continue
 		}
@@ -180,7 +181,7 @@ func (r *Repairer) planOnePass(rec *metapb.DataRecord) (onePassPlan, bool) {
 	if err != nil || ref.Layout.Length == 0 {
 		return onePassPlan{}, false
 	}
-	lacking := r.shardsWithoutDrive(ref)
+	lacking := r.missingShards(ref)
 	if len(lacking) == 0 || len(lacking) > ref.Layout.M {
 		return onePassPlan{}, false
 	}
@@ -193,7 +194,7 @@ func (r *Repairer) planOnePass(rec *metapb.DataRecord) (onePassPlan, bool) {
 			return onePassPlan{}, false
 		}
 	}
-	missing, targets := r.chooseTargets(ref, lacking)
+	missing, targets := chooseTargets(r.planner.Load(), ref, lacking)
 	return onePassPlan{rec, ref, missing, targets}, len(missing) == len(lacking)
 }
 

@@ -207,6 +207,7 @@ func TestOnlySystemLeaderMarksDriveLost(t *testing.T) {
 		t.Fatal("drive was not marked as lost after a minute")
 	}
 	l.updateDrive(name, setGone)
+	w.scan()
 	for range 3 {
 		r.runIteration(t.Context())
 	}
@@ -369,6 +370,7 @@ func TestReturningLostDriveIsSwept(t *testing.T) {
 	if n := len(w.shards(back)); n != stale {
 		t.Fatalf("%d of %d shards are left although records reference them", n, stale)
 	}
+	w.scan()
 	w.repair.runIteration(t.Context())
 	w.repair.sweep(t.Context(), w.repair.sweep(t.Context(), nil))
 	if n := len(w.shards(back)); n != 0 {

@@ -4,8 +4,8 @@
 //
 //	reaper    deletes the shards of data on the garbage lists. It waits for Config.ReclaimAfter, so
 //	          that pending reads can start, and then for up to a day until all reads have finished
-//	worker    takes data IDs from the repair queues, from lost drives and from the scrub, checks
-//	          all k+m shards, rebuilds the missing ones and swaps them in
+//	worker    takes data IDs from the repair queues, checks all k+m shards, rebuilds the missing
+//	          ones on the drives that package planner selects, and swaps them in
 //	scrub     has each drive verify its shards in order, and compares the shards of each data ID
 //	sweep     deletes shards that two queries, a grace period apart, show to be unreferenced
 //	monitor   marks drives as lost when they have been offline for too long
@@ -22,8 +22,8 @@
 // shards is repaired first (survey.go).
 //
 // The worker processes the queues for a few seconds at a time, so a rebuild that takes days does
-// not delay other work. If no drive can receive the shards of a lost drive, the affected data is
-// counted, but not queued or read, until a drive becomes available. The scrub and the sweep save
+// not delay other work. The queues are fed by incomplete writes, readers, the scrub, and the scan of
+// package rebalance, which finds the data of lost drives. The scrub and the sweep save
 // their positions in the system group and resume after a restart.
 //
 // All parts build on one primitive: moving shard i of data ID d from drive a to drive b. They are

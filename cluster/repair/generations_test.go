@@ -124,6 +124,7 @@ func TestReencodedDataIsRepaired(t *testing.T) {
 		w.checkShardsMatchRecords()
 		w.loseDrive(w.drives[0])
 		w.drives = w.drives[1:]
+		w.scan()
 		w.repair.runIteration(t.Context())
 		w.checkShardsMatchRecords()
 	})

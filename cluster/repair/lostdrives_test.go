@@ -82,10 +82,7 @@ func TestLateReferenceToLostDriveIsRepaired(t *testing.T) {
 	w.repairUntilIdle()
 	ref := w.refs()[0]
 	must(t, shardmove.Swap(t.Context(), w.meta, 1, ref, []shardmove.Move{{Index: 0, To: lost}}))
-	for range 10 {
-		w.repair.runIteration(t.Context())
-		w.clock.advance(rescanInterval / 5)
-	}
+	w.repairUntilIdle()
 	if w.isReferenced(lost) {
 		t.Errorf("%s still references the lost drive", ref.Data)
 	}

@@ -2,12 +2,14 @@ package repair
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/replica"
@@ -20,6 +22,9 @@ import (
 type downtimeTracker struct {
 	byDrive   map[id.Drive]time.Duration
 	lastCheck time.Time
+	// overdue lists the drives whose shards are being rebuilt where that is possible, although too few
+	// drives remain to mark them as lost. It is replaced, not modified.
+	overdue []id.Drive
 }
 
 // maxGapIntervals is the maximum downtime that one check can add, in multiples of pollInterval.
@@ -38,15 +43,25 @@ func (r *Repairer) monitorLoop(ctx context.Context) {
 func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 	f := r.driveSet()
 	r.updateDowntime(f)
+	var overdue []id.Drive
 	for i := range f.View.Drives {
 		d := &f.View.Drives[i]
 		switch disposition := f.Disposition(d.ID); {
 		case disposition == shardmove.Lost:
 			r.warnRemovedDrive(f, d.ID)
-		case r.Downtime(d.ID) >= r.RepairAfter() && r.leads(meta.SystemGroup):
+		case r.Downtime(d.ID) < r.RepairAfter():
+		case !slices.Contains(r.Overdue(), d.ID) && !r.rebuildFits(ctx, f, d):
+		case !f.CanRebuild(d.ID):
+			overdue = append(overdue, d.ID)
+			r.warnRateLimited(d.ID, "a drive is offline and too few others remain to rebuild all of its shards; add a drive or bring it back online",
+				"path", d.Status.Path, "for", r.Downtime(d.ID).Round(time.Second).String(), "scheme", f.View.Scheme.String())
+		case r.leads(meta.SystemGroup):
 			r.markLost(ctx, f, d.ID)
 		}
 	}
+	r.mu.Lock()
+	r.offline.overdue = overdue
+	r.mu.Unlock()
 	for i := range f.View.Nodes {
 		n := &f.View.Nodes[i]
 		if !n.Storage && !n.Alive && !n.Removed && r.cfg.Now().Sub(n.Since) >= r.RepairAfter() && r.leads(meta.SystemGroup) {
@@ -108,15 +123,53 @@ func (r *Repairer) RepairAfter() time.Duration {
 	return r.cfg.RepairAfter
 }
 
-// markLost marks an offline drive as lost, so that its shards are rebuilt on other drives. If there
-// are too few other drives for a rebuild, markLost only logs a warning. In that case, marking the
-// drive as lost would invalidate its shards without replacing them.
-func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) {
-	if !drives.CanRebuild(d) {
-		r.warnRateLimited(d, "a drive is offline and its shards cannot be rebuilt; add a drive or bring it back online", "path", drives.Drive(d).Status.Path,
-			"for", r.Downtime(d).Round(time.Second).String(), "scheme", drives.View.Scheme.String())
-		return
+// Overdue returns the drives that have been offline for longer than RepairAfter, but are not marked as
+// lost because too few drives remain for the cluster's scheme. Data with fewer shards can still be
+// rebuilt. The caller must not modify the result.
+func (r *Repairer) Overdue() []id.Drive {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.offline.overdue
+}
+
+// usageCache holds the last known amount of stored data.
+type usageCache struct {
+	usage shardmove.SchemeUsage
+	at    time.Time
+}
+
+const (
+	// usageInterval is how often the amount of stored data is queried while a node is down.
+	usageInterval = time.Minute
+	usageTimeout  = 5 * time.Second
+)
+
+// rebuildFits reports whether the rebuild of an offline drive may start. If its whole node is down, the
+// other drives must have room for all of that node's shards. A partial rebuild would stop writes
+// without restoring the redundancy, and the node's disks are likely to be intact. If the amount of data
+// is unknown, the rebuild may start.
+func (r *Repairer) rebuildFits(ctx context.Context, drives *shardmove.DriveSet, d *cluster.DriveView) bool {
+	if d.Metadata || !drives.IsNodeDown(d.ID) || drives.View.Level < release.SchemeChanges {
+		return true
 	}
+	if now := r.cfg.Now(); now.Sub(r.usage.at).Abs() >= usageInterval {
+		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
+		defer cancel()
+		if usage, err := shardmove.QuerySchemeUsage(ctx, r.cfg.Metadata); err == nil {
+			r.usage.usage = usage
+		}
+		r.usage.at = now
+	}
+	short := drives.RebuildShortfall(r.usage.usage)
+	if short > 0 {
+		r.warnRateLimited(d.ID, "not rebuilding the shards of a node, because they would not fit; bring the node back or add drives",
+			"path", d.Status.Path, "missing_bytes", short)
+	}
+	return short == 0
+}
+
+// markLost marks an offline drive as lost, so that its shards are rebuilt on other drives.
+func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) {
 	// If the drive is draining, keep it flagged as removed so that it does not rejoin when it comes
 	// back. The update succeeds only if the state is still the one read here.
 	state := drives.Drive(d).State

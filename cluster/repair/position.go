@@ -15,6 +15,8 @@ import (
 //	             began; requested: the time of an operator's request; passing: the drives are being read;
 //	             deep; and its results so far: failed, unread, undecided, unrecoverable, objects
 //	sweep-DRIVE  data and index: the last shard that was checked
+//	scan-GROUP   the scan of package rebalance. surveyed and worked: the last data ID of an unfinished
+//	             survey and pass; lost: the drives that were lost when the survey began
 const positionCollection = "repair"
 
 // newPosition returns the store for the position with the given name.

@@ -17,13 +17,15 @@ import (
 // pass over the queue can take days, so each pass is split into rounds. All fields are guarded by
 // Repairer.mu.
 type queueState struct {
-	after     []byte    // last data ID visited in this pass; nil between passes
-	passes    int       // number of completed full passes
-	remaining backlog   // work that this pass has left on the queue
-	length    backlog   // work on the queue after the last round; an estimate during a pass
-	busy      bool      // the last round was productive, so the next one starts immediately
-	notBefore time.Time // earliest start of the next round
-	survey    survey
+	after       []byte    // last data ID visited in this pass; nil between passes
+	passes      int       // number of completed full passes
+	remaining   backlog   // work that this pass has left on the queue
+	length      backlog   // work on the queue after the last round; an estimate during a pass
+	busy        bool      // the last round was productive, so the next one starts immediately
+	notBefore   time.Time // earliest start of the next round
+	survey      survey
+	resurvey    bool  // data has been added since the last survey began
+	unplaceable int64 // see SetUnplaceable
 	// urgency is the lowest urgency that this pass repairs (see urgencyOf). It is 0 in a full pass.
 	// nextUrgent is the highest urgency among the data that this pass has deferred.
 	urgency, nextUrgent int
@@ -45,6 +47,7 @@ type postponement struct {
 	until    time.Time
 	failures int
 	pass     int    // last pass that visited the entry
+	damaged  int    // see outcome
 	mark     uint64 // queue mark at the last attempt
 	reason   error  // errDataLost, errDataUnavailable, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
 }
@@ -52,9 +55,10 @@ type postponement struct {
 type overflow struct {
 	// since is the earliest time at which a rebuild started waiting for an extra shard to verify
 	// against. It is zero if no rebuild is waiting.
-	since time.Time
-	lost  int64
-	bytes int64 // bytes read in this round
+	since   time.Time
+	lost    int64
+	damaged int   // the highest value of outcome.damaged
+	bytes   int64 // bytes read in this round
 }
 
 const (
@@ -73,6 +77,7 @@ const (
 // writable drives has changed. It discards the state of groups that this node no longer leads,
 // because the new leader may repair their data.
 func (r *Repairer) refreshQueues() {
+	r.refreshPlanner()
 	var writable []id.Drive
 	for _, d := range r.cfg.Drives.All() {
 		if st := d.Status(); !st.ReadOnly && r.acceptsShards(st.ID) {
@@ -157,8 +162,8 @@ func (r *Repairer) countUnplaceable(rec *metapb.DataRecord) int {
 	if err != nil {
 		return 0
 	}
-	lacking := r.shardsWithoutDrive(ref)
-	if missing, _ := r.chooseTargets(ref, lacking); len(missing) > 0 || len(lacking) > ref.Layout.M {
+	lacking := r.missingShards(ref)
+	if missing, _ := chooseTargets(r.planner.Load(), ref, lacking); len(missing) > 0 || len(lacking) > ref.Layout.M {
 		return 0
 	}
 	return len(lacking)
@@ -175,7 +180,7 @@ func (q *queueState) countPostponed(reason error) (n int64) {
 }
 
 // postpone delays the next repair attempt for a data ID, with exponential backoff.
-func (r *Repairer) postpone(rec *metapb.DataRecord, reason error) {
+func (r *Repairer) postpone(rec *metapb.DataRecord, reason error, damaged int) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q, now := r.queueLocked(groupOfRecord(rec)), r.cfg.Now()
@@ -189,11 +194,11 @@ func (r *Repairer) postpone(rec *metapb.DataRecord, reason error) {
 	if known || !r.postponedLimitReached(q) {
 		p.failures++
 		p.until = now.Add(wait.Backoff(p.failures, minBackoff, maxBackoff))
-		p.pass, p.mark, p.reason = q.passes, rec.Mark, reason
+		p.pass, p.mark, p.reason, p.damaged = q.passes, rec.Mark, reason, damaged
 		q.postponed[string(rec.DataId)] = p
 		return
 	}
-	q.overflow.since = cmp.Or(q.overflow.since, p.since)
+	q.overflow.since, q.overflow.damaged = cmp.Or(q.overflow.since, p.since), max(q.overflow.damaged, damaged)
 	if reason == errDataLost {
 		q.overflow.lost++
 	} else if ref, err := shardmove.RefFromRecord(rec); err == nil {

@@ -16,8 +16,8 @@ func TestPostponedDataIsDroppedOnLeadershipLoss(t *testing.T) {
 	lost := data
 	lost[id.Size-1]++
 	w.repair.refreshQueues()
-	w.repair.postpone(&metapb.DataRecord{DataId: lost[:]}, errDataLost)
-	w.repair.postpone(&metapb.DataRecord{DataId: data[:]}, errAwaitingVerification)
+	w.repair.postpone(&metapb.DataRecord{DataId: lost[:]}, errDataLost, 0)
+	w.repair.postpone(&metapb.DataRecord{DataId: data[:]}, errAwaitingVerification, 0)
 	w.clock.advance(time.Hour)
 	w.repair.cfg.Groups = newGroupsLeading(data.Group())
 	if w.repair.refreshQueues(); w.repair.Stats().Lost != 1 || w.repair.verificationWait(data) != time.Hour {
@@ -35,8 +35,8 @@ func TestOverflowDoesNotShortenVerificationWait(t *testing.T) {
 	for why, want := range map[error]time.Duration{errDataLost: 0, errNoTargetDrive: 0, nil: 0, errAwaitingVerification: time.Hour} {
 		w, c := newLargeGroup(t, 3)
 		c.groups, w.repair.cfg.Now = maxPostponed, w.clock.now // capacity of one per group
-		w.repair.postpone(c.records[0], why)
-		w.repair.postpone(c.records[1], why)
+		w.repair.postpone(c.records[0], why, 0)
+		w.repair.postpone(c.records[1], why, 0)
 		w.repair.queues[1].finishFullPass()
 		w.clock.advance(time.Hour)
 		if got := w.repair.verificationWait(id.Data(c.records[2].DataId)); got != want {

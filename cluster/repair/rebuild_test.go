@@ -70,6 +70,7 @@ func (e *testEnv) putBoundarySizes() {
 func (e *testEnv) repairUntilIdle() {
 	e.t.Helper()
 	for range 20 {
+		e.scan()
 		e.repair.runIteration(e.t.Context())
 		if e.repair.Stats().Queued == 0 && e.repair.Idle() {
 			return
@@ -180,6 +181,7 @@ func TestRepairDoesNotResurrectDeletedData(t *testing.T) {
 			}
 			if moved {
 				w.loseDrive(w.drives[0])
+				w.scan()
 			}
 			deleted := false
 			w.repair.cfg.Shards = &rebuildHooks{Shards: w.repair.cfg.Shards, after: func(int, fanout.Ref) {

@@ -8,12 +8,14 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	"holdfast/cluster/jobs"
+	"holdfast/cluster/planner"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
@@ -52,17 +54,11 @@ type Drives interface {
 	All() []node.Drive
 }
 
-// Placer ranks the healthy drives for a data ID.
-type Placer interface {
-	Place(data id.Data, n int) (chosen, spares []id.Drive)
-}
-
 // Config holds the dependencies and settings of a Repairer.
 type Config struct {
 	Metadata Metadata
 	Shards   Shards
 	Drives   Drives
-	Placer   Placer
 	// LocalDrives returns the drives of this node, which the sweep scans. If nil, all drives are
 	// local.
 	LocalDrives func() []node.Drive
@@ -112,7 +108,7 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if err := kind.Require("repair", c, "Metadata", "Shards", "Drives", "Placer", "Layout", "Groups"); err != nil {
+	if err := kind.Require("repair", c, "Metadata", "Shards", "Drives", "Layout", "Groups"); err != nil {
 		return err
 	}
 	c.RepairAfter = cmp.Or(c.RepairAfter, 15*time.Minute)
@@ -156,6 +152,7 @@ type Stats struct {
 	Lost          int64        // data IDs with too few shards left; unlike Queued, this includes abandoned data
 	Unavailable   int64        // queued data IDs that are unreadable until an offline drive returns
 	Disputed      int64        // queued data IDs whose shards are inconsistent
+	MostDamaged   int          // most corrupt shards found in any data that is not repaired yet; excludes those without a drive
 	Garbage       int64        // data IDs on the garbage lists at the last poll
 	Rebuilt       int64        // shards rebuilt
 	Failed        int64        // failed repair attempts, which are retried later
@@ -194,8 +191,9 @@ type Repairer struct {
 	reaper   *reaper
 	kick     chan struct{}
 	// warned records when each warning was last logged. Only the monitor loop accesses it.
-	warned map[warning]time.Time
-	scans  map[driveGroup]*lostDriveScan // accessed only by the worker
+	warned  map[warning]time.Time
+	planner atomic.Pointer[planner.Cluster] // refreshed for each iteration and batch
+	usage   usageCache                      // accessed only by the monitor
 	// emptyQueues caches which repair queues are empty. Only the worker accesses it.
 	emptyQueues emptyListCache
 	limiter     jobs.RateLimiter
@@ -216,7 +214,6 @@ type Repairer struct {
 	// idleFrom is the earliest time at which Idle may return true. The delay gives the group
 	// leaders time to see the repairs that this node has queued.
 	idleFrom      time.Time
-	idle          bool     // the last iteration found no references to lost drives
 	checkedGroups []uint32 // groups checked in the last iteration
 
 	meter         shardmove.RateMeter
@@ -239,13 +236,14 @@ func New(cfg Config) (*Repairer, error) {
 	r := &Repairer{
 		shared: &shared{cfg: cfg}, kick: make(chan struct{}, 1), warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
 		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, offline: downtimeTracker{byDrive: map[id.Drive]time.Duration{}},
-		scans: map[driveGroup]*lostDriveScan{}, queues: map[uint32]*queueState{}, unreadable: map[id.Data]unreadableData{},
+		queues: map[uint32]*queueState{}, unreadable: map[id.Data]unreadableData{},
 		batchSlots: semaphore.NewWeighted(batchesInFlight), window: semaphore.NewWeighted(rebuildWindow),
 		stopped: make(chan struct{}), failedHelpers: map[id.Node]time.Time{},
 	}
 	r.scrubber = &scrubber{shared: r.shared, repairer: r, wake: make(chan struct{}, 1)}
 	r.reaper = &reaper{shared: r.shared, empty: emptyListCache{}, lastBacklogFlush: map[uint32]time.Time{}}
 	r.driveSets.Layout, r.limiter.Rate = cfg.Layout, r.rateLimit
+	r.refreshPlanner()
 	return r, nil
 }
 
@@ -305,14 +303,18 @@ func (r *Repairer) Stats() Stats {
 	s.Objects.Damaged = max(s.Objects.Damaged, r.scrubber.unresolved.Damaged)
 	for _, q := range r.queues {
 		s.Lost += max(q.overflow.lost, q.prevOverflow.lost) + q.countPostponed(errDataLost) + max(q.abandoned, q.prevAbandoned)
+		for _, p := range q.postponed {
+			s.MostDamaged = max(s.MostDamaged, p.damaged)
+		}
+		s.MostDamaged = max(s.MostDamaged, q.overflow.damaged, q.prevOverflow.damaged)
 		s.Unavailable += q.countPostponed(errDataUnavailable)
 		s.Disputed += q.countPostponed(erasure.ErrInconsistentShards)
 	}
 	return s
 }
 
-// Idle reports whether the worker has checked all groups that this node leads and found neither
-// pending repairs nor references to lost drives.
+// Idle reports whether the worker has checked all groups that this node leads and found no pending
+// repairs.
 func (r *Repairer) Idle() bool {
 	led := r.ledGroups()
 	r.mu.Lock()
@@ -321,7 +323,7 @@ func (r *Repairer) Idle() bool {
 	if unseen { // this node has just become the leader
 		r.Wake()
 	}
-	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && r.idle && !r.cfg.Now().Before(r.idleFrom)
+	return !unseen && r.stats.Queued == 0 && len(r.reported) == 0 && !r.cfg.Now().Before(r.idleFrom)
 }
 
 // ledGroups returns the object groups that this node leads.

@@ -82,7 +82,7 @@ func newRandomTestEnv(t *testing.T, drives int) *testEnv {
 	placer := cluster.Placer{Drives: w.routes}
 	w.engine, err = object.New(object.Config{Metadata: w.meta, Shards: shards, Placer: placer, Scheme: erasure.Scheme{K: 4, M: 2}, Now: w.clock.now})
 	must(t, err)
-	w.repair, err = New(Config{Metadata: w.meta, Shards: shards, Drives: w.routes, Placer: placer, ReclaimAfter: time.Minute,
+	w.repair, err = New(Config{Metadata: w.meta, Shards: shards, Drives: w.routes, ReclaimAfter: time.Minute,
 		Layout: w.layout, Groups: w.leadAllGroups(),
 		ActiveReads:         func(_ context.Context, data []id.Data) ([]id.Data, error) { return w.engine.FilterInUse(data), nil },
 		scrubBytesPerSecond: 1 << 50, Now: w.clock.now})
@@ -285,12 +285,14 @@ func TestLostDriveIsRebuiltOnNewDrive(t *testing.T) {
 	w := newTestEnv(t, 6)
 	lost := w.drives[2].Status().ID
 	w.loseDrive(w.drives[2])
+	w.scan()
 	w.repair.runIteration(t.Context())
 	if w.repair.Idle() {
 		t.Fatal("idle although each data ID has a shard without a target drive")
 	}
 	w.readAll()
 	w.addDrive()
+	w.scan()
 	for range 3 {
 		w.repair.runIteration(t.Context())
 	}

@@ -151,7 +151,7 @@ func (r *Repairer) listShardsOf(ctx context.Context, d id.Drive, data id.Data) [
 // adoptGeneration makes existing shards the current generation of their data. It assigns drives to
 // the missing shards in ref.Drives, and queues the data so that they are rebuilt.
 func (r *Repairer) adoptGeneration(ctx context.Context, ref fanout.Ref, reserved uint32) error {
-	missing, targets := r.chooseTargets(ref, r.shardsWithoutDrive(ref))
+	missing, targets := chooseTargets(r.refreshPlanner(), ref, r.shardsWithoutDrive(ref))
 	for n, i := range missing {
 		if ref.Drives[i].IsZero() {
 			ref.Drives[i] = targets[n]

@@ -19,6 +19,8 @@ const (
 	// maxSkippedPerRound is how many data IDs of a group a round may leave unrepaired. It limits
 	// the scan rate while the queued repairs are waiting for a drive.
 	maxSkippedPerRound = 4 * pageSize
+	// maxPagesPerIteration is the number of pages that a round reads from the queue of a group.
+	maxPagesPerIteration = 16
 	// minTakenPerRound is the number of data IDs that a round takes from each group before it
 	// switches to write order. It keeps long queues from starving short ones.
 	minTakenPerRound = 4
@@ -236,7 +238,11 @@ func (r *Repairer) visit(ctx context.Context, g *groupRound, rec *metapb.DataRec
 		}
 		return false
 	}
-	g.visited = g.visited.plus(r.backlogOf(rec))
+	if g.visited = g.visited.plus(r.backlogOf(rec)); r.isObsolete(rec) {
+		r.clearPostponed(rec)
+		g.repaired = append(g.repaired, rec)
+		return false
+	}
 	if !r.isDue(rec) {
 		g.skipped++
 		return false

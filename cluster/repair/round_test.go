@@ -54,6 +54,7 @@ func TestFailingUrgentDataDoesNotBlockOtherRepairs(t *testing.T) {
 	w.putSmallObjects(100)
 	w.loseDrive(w.drives[0])
 	w.loseDrive(w.drives[1])
+	w.scan()
 	w.repair.cfg.Shards = failingUrgentRebuilds{w.repair.cfg.Shards}
 	for range 4 {
 		w.repair.runIteration(t.Context())
@@ -72,6 +73,7 @@ func TestDriveRebuildDetectsSilentlyCorruptSource(t *testing.T) {
 	w.corruptSilently(1)
 	w.loseDrive(w.drives[0])
 	w.addDrive()
+	w.scan()
 	w.repair.runIteration(t.Context())
 	if st := w.repair.Stats(); len(w.shards(w.drives[6])) != 0 || st.Disputed != shardedObjects {
 		t.Errorf("%d shards were written, stats = %+v", len(w.shards(w.drives[6])), st)
@@ -96,6 +98,7 @@ func newDriveReplacement(t *testing.T) *testEnv {
 	w.putSmallObjects(200)
 	w.loseDrive(w.drives[0])
 	w.addDrive()
+	w.scan()
 	return w
 }
 

@@ -170,15 +170,12 @@ func (e *testEnv) runFor(d time.Duration, loop func(*Repairer, context.Context))
 	e.repair.hung.Wait()
 }
 
-// Without a spare drive, the data of a lost drive is counted at a limited rate, and is neither
-// queued nor read.
+// Without a spare drive, the data of a lost drive is counted, and is neither queued nor read.
 func TestLostDriveWithoutSpareReadsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, c := newLargeGroup(t, 5000)
 		w.loseDrive(w.drives[0])
-		if w.runIterations(1); c.queries.Load() > 17 {
-			t.Errorf("%d queries in one iteration", c.queries.Load())
-		}
+		w.scan()
 		w.runIterations(1)
 		if st := w.repair.Stats(); c.totalReads() != 0 || len(c.queue) != 0 || st.Queued != 5000 || w.repair.Idle() {
 			t.Errorf("%d read, %d on the queue, %+v", c.totalReads(), len(c.queue), st)

@@ -171,10 +171,10 @@ func (r *scrubber) scrubData(ctx context.Context, rec *metapb.DataRecord) (intac
 		r.reportInconsistent(ref.Data, err)
 	}
 	r.throttleScrub(ctx, float64(ref.Layout.ShardLen())*float64(len(ref.Drives)*r.cfg.concurrency))
-	// There is no need to queue data that is waiting for a target drive, because it is found again
-	// when a drive is added. Data on a retired drive must be queued, because no other scan would
-	// find it.
-	return len(found.bad) == 0 || len(found.bad) == r.repairer.countUnplaceable(rec) && !slices.ContainsFunc(ref.Drives, r.isRetired), err == nil
+	// Shards without a drive are left to the scan of package rebalance, except that it does not watch
+	// retired drives.
+	intact = len(without(found.bad, r.repairer.shardsWithoutDrive(ref))) == 0 && !slices.ContainsFunc(ref.Drives, r.isRetired)
+	return intact && readable, err == nil
 }
 
 // reportInconsistent logs an error for data whose shards are inconsistent, and marks the data as

@@ -60,7 +60,7 @@ func (r *shared) ackGarbage(ctx context.Context, group uint32, ids [][]byte) err
 	return err
 }
 
-// acceptsShards reports whether drive d can receive a relocated shard or replica.
+// acceptsShards reports whether drive d can receive a rebuilt shard.
 func (r *Repairer) acceptsShards(d id.Drive) bool {
 	return r.reachable(d) && !r.hung.IsHung(d) && r.driveSet().AcceptsShards(d)
 }

@@ -85,6 +85,7 @@ func (r *Repairer) serveBatch(ctx context.Context, batch []*metapb.DataRecord) (
 		case <-ctx.Done():
 		}
 	}()
+	r.refreshPlanner()
 	batch = slices.DeleteFunc(batch, func(rec *metapb.DataRecord) bool {
 		_, ok := r.planOnePass(rec)
 		return !ok

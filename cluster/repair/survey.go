@@ -30,7 +30,7 @@ func (r *Repairer) backlogOf(rec *metapb.DataRecord) backlog {
 	if err != nil {
 		return backlog{count: 1}
 	}
-	return backlog{1, ref.Layout.ShardLen() * int64(max(1, len(r.shardsWithoutDrive(ref))))}
+	return backlog{1, ref.Layout.ShardLen() * int64(max(1, len(r.missingShards(ref))))}
 }
 
 // totalBacklog returns the work on the queues of the groups that this node leads.
@@ -50,7 +50,7 @@ func (r *Repairer) urgencyOf(rec *metapb.DataRecord) int {
 	if err != nil {
 		return 0
 	}
-	missing := r.shardsWithoutDrive(ref)
+	missing := r.missingShards(ref)
 	if len(missing) > ref.Layout.M && !slices.ContainsFunc(missing, func(i int) bool { return r.reachable(ref.Drives[i]) }) {
 		return 0
 	}
@@ -72,8 +72,8 @@ type survey struct {
 func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 	r.mu.Lock()
 	q := r.queueLocked(c.group)
-	if !q.survey.running && !q.survey.upToDate {
-		q.survey = survey{upToDate: true, running: true}
+	if !q.survey.running && (q.resurvey || !q.survey.upToDate) {
+		q.survey, q.resurvey = survey{upToDate: true, running: true}, false
 	}
 	s, urgency := q.survey, q.urgency
 	r.mu.Unlock()

@@ -57,6 +57,11 @@ func (r sweeper) job() jobs.Job {
 	}
 }
 
+type driveGroup struct {
+	drive id.Drive
+	group uint32
+}
+
 // sweep runs one round of the orphan sweep and returns the suspected orphans for the next round. It
 // first rechecks the suspects from the previous round, and then continues to scan the local drives
 // for unreferenced shards. It continues after an error, and returns the last one.

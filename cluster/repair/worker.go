@@ -11,6 +11,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
@@ -29,7 +30,7 @@ func (r *Repairer) workLoop(ctx context.Context) {
 }
 
 // runIteration runs one iteration of the worker. It first queues the data that was reported as
-// damaged or is on a lost drive. It then processes the repair queues for one round.
+// damaged, and then processes the repair queues for one round.
 func (r *Repairer) runIteration(ctx context.Context) {
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
 		if err := r.queueReports(ctx, g); err != nil {
@@ -37,11 +38,13 @@ func (r *Repairer) runIteration(ctx context.Context) {
 		}
 	}
 	r.refreshQueues()
-	unplaceable := r.scanLostDrives(ctx)
 	checked, queued := r.runRound(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.checkedGroups, r.stats.Queued, r.stats.QueuedBytes = checked, unplaceable+queued.count, queued.bytes
+	r.checkedGroups, r.stats.Queued, r.stats.QueuedBytes = checked, queued.count, queued.bytes
+	for _, q := range r.queues {
+		r.stats.Queued += q.unplaceable
+	}
 }
 
 // queueReports moves pending damage reports to the group's repair queue. The reports come from
@@ -80,27 +83,46 @@ func (r *Repairer) ackRepair(ctx context.Context, group uint32, repaired []*meta
 	return err
 }
 
+// outcome is the result of an attempt to repair a data ID.
+type outcome struct {
+	// intact is false if a shard has no target drive yet, or is on an unresponsive drive that may return.
+	intact bool
+	// damaged is the number of shards that are still missing or corrupt on their drives.
+	damaged int
+}
+
+// report adds a data ID to the pending damage reports.
+func (r *Repairer) report(data id.Data) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.reported[data] = struct{}{}
+}
+
 // recordOutcome postpones the repair of a data ID if an attempt did not complete it. It reports
 // whether the data is now intact.
-func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, intact bool, err error) bool {
+func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, o outcome, err error) bool {
+	// Mark the entry of damaged data, or it would be dropped once the data has all its drives.
+	if (o.damaged > 0 && !o.intact || errors.Is(err, erasure.ErrInconsistentShards)) && rec.Mark == 0 && r.driveSet().View.Level >= release.UnmarkedRepairs {
+		r.report(dataIDOf(rec))
+	}
 	switch {
 	case ctx.Err() != nil:
 		return false
 	case err == errDataLost, err == errDataUnavailable, err == errNoTargetDrive, err == errAwaitingVerification:
-		r.postpone(rec, err)
+		r.postpone(rec, err, o.damaged)
 		return false
 	case errors.Is(err, erasure.ErrInconsistentShards):
 		r.updateStats(func(s *Stats) { s.Failed++ })
 		r.reportInconsistent(id.Data(rec.DataId), err)
-		r.postpone(rec, erasure.ErrInconsistentShards)
+		r.postpone(rec, erasure.ErrInconsistentShards, o.damaged)
 		return false
 	// Conflict and NotFound mean that the data was changed or deleted concurrently.
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
 		r.updateStats(func(s *Stats) { s.Failed++ })
 		r.cfg.Logger.Warn("cannot repair data; will retry", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
 	}
-	if !intact || err != nil {
-		r.postpone(rec, nil)
+	if !o.intact || err != nil {
+		r.postpone(rec, nil, o.damaged)
 		return false
 	}
 	r.clearPostponed(rec)
@@ -165,93 +187,84 @@ func (r *Repairer) unlinkLostDrives(ctx context.Context, ref fanout.Ref) error {
 	return shardmove.Swap(ctx, r.cfg.Metadata, r.cfg.Now().UnixMilli(), ref, moves)
 }
 
-// repairData checks all shards of a data ID and rebuilds the bad ones. The intact result is false
-// if a shard has no target drive yet, or is on an unresponsive drive that may return.
-func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (intact bool, err error) {
+// repairData checks all shards of a data ID and rebuilds the bad ones.
+func (r *Repairer) repairData(ctx context.Context, rec *metapb.DataRecord) (o outcome, err error) {
 	if rec.Placement == nil || rec.Placement.Layout == nil {
-		return true, nil // deleted since it was queued
+		return outcome{intact: true}, nil // deleted since it was queued
 	}
 	ref, err := shardmove.RefFromRecord(rec)
 	if err != nil {
-		return false, err
+		return o, err
 	}
 	if ref, err = r.relink(ctx, rec, ref); err != nil {
-		return false, err
+		return o, err
 	}
 	if isAbandoned(ref) {
-		return true, r.unlinkLostDrives(ctx, ref)
+		return outcome{intact: true}, r.unlinkLostDrives(ctx, ref)
 	}
-	if r.countReadable(ctx, ref, r.shardsWithoutDrive(ref)) < ref.Layout.K { // no need to read the remaining shards
-		return false, errDataLost
+	withoutDrive := r.shardsWithoutDrive(ref)
+	if r.countReadable(ctx, ref, withoutDrive) < ref.Layout.K { // no need to read the remaining shards
+		return o, errDataLost
 	}
 	found, err := r.checkAllShards(ctx, ref)
-	if err != nil {
-		return false, err
+	if o.damaged = len(without(found.bad, withoutDrive)); err != nil {
+		return o, err
 	}
 	if !r.checkReadable(ctx, ref, found.bad) {
-		return false, errDataLost
+		return o, errDataLost
 	}
 	if len(found.bad) > 0 && len(found.unreachable) > 0 && !r.checkReadable(ctx, ref, slices.Concat(found.bad, found.unreachable)) {
-		return false, errDataUnavailable
+		return o, errDataUnavailable
 	}
 	if r.outvotedByUnverified(ref.Data, found.inconsistent) {
-		return false, fmt.Errorf("repair: rebuilt shards of %s are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrInconsistentShards)
+		return o, fmt.Errorf("repair: rebuilt shards of %s are inconsistent with shards that were offline: %w", ref.Data, erasure.ErrInconsistentShards)
 	}
-	missing, to := r.chooseTargets(ref, r.selectShardsToRebuild(ctx, ref, found.bad, len(found.unreachable)))
+	rebuilt, err := r.rebuildBadShards(ctx, rec, ref, &found)
+	o.damaged = len(without(found.bad, slices.Concat(withoutDrive, rebuilt)))
+	o.intact = len(without(slices.Concat(found.bad, found.unreachable), rebuilt)) == 0
+	return o, err
+}
+
+// without returns the shards that are not excluded.
+func without(shards, excluded []int) []int {
+	return slices.DeleteFunc(slices.Clone(shards), func(i int) bool { return slices.Contains(excluded, i) })
+}
+
+// rebuildBadShards rebuilds as many bad shards as possible, as well as those on overdue drives. It
+// returns the rebuilt shards.
+func (r *Repairer) rebuildBadShards(ctx context.Context, rec *metapb.DataRecord, ref fanout.Ref, found *checkResult) ([]int, error) {
+	p := r.refreshPlanner()
+	bad, mayReturn := r.selectShardsToRebuild(ctx, ref, found.bad, len(found.unreachable)), without(found.unreachable, p.Missing(ref))
+	if len(found.bad)+len(found.unreachable) <= ref.Layout.M {
+		bad = slices.Concat(bad, without(found.unreachable, mayReturn))
+	}
+	missing, to := chooseTargets(p, ref, bad)
 	if len(missing) == 0 {
-		if len(found.bad) > 0 && len(found.unreachable) == 0 && len(found.bad) == r.countUnplaceable(rec) {
-			return false, errNoTargetDrive
+		if len(bad) > 0 && len(mayReturn) == 0 && len(found.bad)+len(found.unreachable) == r.countUnplaceable(rec) {
+			return nil, errNoTargetDrive
 		}
-		return len(found.bad) == 0 && len(found.unreachable) == 0, nil
+		return nil, nil
 	}
-	if r.shouldWaitForVerification(ref, len(missing), found.unreachable) {
-		return false, errAwaitingVerification
+	if r.shouldWaitForVerification(ref, len(missing), without(found.unreachable, missing)) {
+		return nil, errAwaitingVerification
 	}
 	if len(found.inconsistent) > 0 {
 		defer r.cfg.Shards.InvalidateCaches(ref.Data) // even on error, because some shards may have been written
 	}
 	if err := r.rebuild(ctx, ref, missing, to); err != nil {
-		return false, err
+		return nil, err
 	}
 	if found.tooFewToCompare && len(found.unreachable) > 0 {
 		r.recordUnverifiedRebuild(ref.Data, found.unreachable)
 	}
 	if err := r.swapInRebuiltShards(ctx, ref, missing, to); err != nil {
-		return false, err
+		return nil, err
 	}
 	if len(found.inconsistent) > 0 {
 		r.cfg.Logger.Error("detected silent corruption and rebuilt the affected shards", "data", ref.Data, "shards", found.inconsistent)
 	}
 	r.countRebuilt(ref, len(missing))
-	return len(missing) == len(found.bad) && len(found.unreachable) == 0, nil
-}
-
-// chooseTargets selects a drive for each bad shard. The first choice is the shard's current drive,
-// if that drive accepts shards. The second choice is a drive that holds no shard of the data. As a
-// last resort, the current drive is used even if it is draining.
-func (r *Repairer) chooseTargets(ref fanout.Ref, bad []int) (missing []int, targets []id.Drive) {
-	if len(bad) == 0 {
-		return nil, nil
-	}
-	chosen, spares := r.cfg.Placer.Place(ref.Data, len(ref.Drives))
-	free := append(chosen, spares...)
-	for _, i := range bad {
-		own := ref.Drives[i]
-		if !own.IsZero() && r.acceptsShards(own) {
-			missing, targets = append(missing, i), append(targets, own)
-			continue
-		}
-		for len(free) > 0 && (free[0].IsZero() || slices.Contains(ref.Drives, free[0]) || slices.Contains(targets, free[0]) || !r.acceptsShards(free[0])) {
-			free = free[1:]
-		}
-		switch {
-		case len(free) > 0:
-			missing, targets = append(missing, i), append(targets, free[0])
-		case !own.IsZero() && r.reachable(own) && !r.isLost(own):
-			missing, targets = append(missing, i), append(targets, own)
-		}
-	}
-	return missing, targets
+	return missing, nil
 }
 
 // swapInRebuiltShards updates the data record for the shards that were rebuilt on a different

@@ -11,6 +11,7 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -47,8 +48,22 @@ const (
 // QueueRepair adds data IDs to the repair queue of a group, so that their shards are checked and
 // rebuilt if missing.
 func (c Coordinator) QueueRepair(ctx context.Context, group uint32, ids [][]byte) error {
+	return c.queue(ctx, group, ids, true)
+}
+
+// QueueRebuild is like QueueRepair for data that only lacks a drive. The entries have no mark, and do
+// not replace existing ones. It requires the protocol level release.UnmarkedRepairs.
+func (c Coordinator) QueueRebuild(ctx context.Context, group uint32, ids [][]byte) error {
+	return c.queue(ctx, group, ids, false)
+}
+
+func (c Coordinator) queue(ctx context.Context, group uint32, ids [][]byte, marked bool) error {
 	for page := range slices.Chunk(ids, PageSize) {
-		cmd := &metapb.Command{NowMs: c.Now().UnixMilli(), Op: &metapb.Command_QueueRepair{QueueRepair: &metapb.QueueRepair{DataIds: page, Numbered: true}}}
+		op := &metapb.QueueRepair{DataIds: page, Numbered: marked, IfAbsent: !marked}
+		cmd := &metapb.Command{NowMs: c.Now().UnixMilli(), Op: &metapb.Command_QueueRepair{QueueRepair: op}}
+		if !marked {
+			cmd.Needs = uint32(release.UnmarkedRepairs)
+		}
 		if _, err := c.Metadata.Apply(ctx, group, cmd); err != nil {
 			return err
 		}

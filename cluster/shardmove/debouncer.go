@@ -79,7 +79,7 @@ const (
 // that drives were added, it waits for newDriveDebounceDelay instead.
 type Debouncer struct {
 	key      Fingerprint
-	SkipWait bool // skip the delay on the next poll
+	SkipWait bool // end the delay on the next poll
 	Changed  bool // the cluster has changed since the caller last reset this field
 	// base holds the hash of each drive, as a baseline for detecting added drives. It is updated
 	// when the cluster becomes stable and when an existing drive changes. It is nil before the
@@ -104,11 +104,10 @@ func (d *Debouncer) Poll(drives *DriveSet, accepts func(id.Drive) bool, now time
 	if now.Before(d.until) && d.deadline.IsZero() {
 		d.deadline = now.Add(maxDebounceDelay)
 	}
-	stable := !now.Before(d.until) || !now.Before(d.deadline)
+	stable := d.SkipWait || !now.Before(d.until) || !now.Before(d.deadline)
 	if stable {
 		d.base, d.until, d.deadline = p.drives, now, time.Time{}
 	}
-	ok := stable || d.SkipWait
 	d.key, d.SkipWait = p.key, false
-	return d.key, ok
+	return d.key, stable
 }

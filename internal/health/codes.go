@@ -48,6 +48,7 @@ const (
 	ObjectsCorrupt        Code = "objects-corrupt"
 	ShardsInconsistent    Code = "shards-inconsistent"
 	ShardsMissing         Code = "shards-missing"
+	RebuildBlocked        Code = "rebuild-blocked"
 	ShardsUnplaceable     Code = "shards-unplaceable"
 	RedundancyReduced     Code = "redundancy-reduced"
 	PlacementLimited      Code = "placement-limited"
@@ -60,6 +61,7 @@ const (
 	ScrubPaused        Code = "scrub-paused"
 	ScrubSlow          Code = "scrub-slow"
 	RebalancePaused    Code = "rebalance-paused"
+	ReencodeBlocked    Code = "reencode-blocked"
 	ReencodeFailing    Code = "reencode-failing"
 	BackupOverdue      Code = "backup-overdue"
 	TargetFailing      Code = "target-failing"
@@ -100,11 +102,11 @@ func (c Code) causes() []Code {
 		return []Code{NodeOverloaded}
 	case DriveUnreachable:
 		return []Code{NodeUnreachable, NodeUnresponsive}
-	case DriveLost:
+	case DriveLost, RebuildBlocked:
 		return []Code{NodeUnreachable}
 	case QuorumLost, GroupLeaderless, DataUnavailable, GroupDegraded, MetadataCopiesMissing:
 		return append(outage, NodeUnresponsive, DriveLost, MetadataCorrupt)
-	case WritesFailing, SpaceLow, ShardsUnplaceable:
+	case WritesFailing, SpaceLow, ShardsUnplaceable, ReencodeBlocked:
 		return append(outage, DriveFull, DriveLost)
 	case RedundancyReduced:
 		return append(outage, NodeUnresponsive, DriveLost, MetadataCorrupt, ObjectsLost, ObjectsCorrupt, ShardsInconsistent, ShardsMissing,

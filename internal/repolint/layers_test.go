@@ -34,7 +34,7 @@ func layers() [][]string {
 		{"cluster/operations", "cluster/broadcast", "cluster/revive"},
 		{"cluster/reopen", "cluster/repair", "cluster/rebalance", "cluster/replicaplan", "cluster/lifecycle", "cluster/growth", "cluster/datacount", "cluster/metabackup", "cluster/layout", "cluster/membership"},
 		{"cluster/shardmove", "cluster/outbox"},
-		{"cluster/jobs"},
+		{"cluster/jobs", "cluster/planner"},
 		{"cluster"},
 		{"cluster/placement", "cluster/gossip", "cluster/formation", "cluster/keyring"},
 		{"meta/client"},

@@ -9,6 +9,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/sysinfo"
 	"holdfast/internal/vfs"
+	"holdfast/node"
 )
 
 const (
@@ -20,9 +21,6 @@ const (
 	// statfsTimeout is how long callers wait for statfs. The limit is needed because statfs may
 	// never return on a hung disk, and shard placement queries every drive.
 	statfsTimeout = 100 * time.Millisecond
-	// resumeMarginDivisor sets the margin above the reserve to a quarter of the reserve. A full
-	// drive accepts shards again only when both the reserve and this margin are free.
-	resumeMarginDivisor = 4
 )
 
 // spaceTracker tracks the free space of a drive's file system.
@@ -166,7 +164,7 @@ func (s *spaceTracker) invalidate() {
 }
 
 // resumeThreshold returns the free space at which a full drive accepts shards again.
-func (s *spaceTracker) resumeThreshold() int64 { return s.reserve + s.reserve/resumeMarginDivisor }
+func (s *spaceTracker) resumeThreshold() int64 { return node.ResumeBytes(s.reserve) }
 
 // readOnly reports whether free space has fallen below the reserve and has not yet recovered to
 // resumeThreshold. The gap between the two thresholds keeps the state from flapping with each write

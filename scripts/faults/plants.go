@@ -82,7 +82,7 @@ var plantedBugs = []plantedBug{
 	{"large shard is not synced", "node/drive/blob/writeback.go", "w.file.file.Sync()", "error(nil)", harnessPkg, "walk --short --fault power --only large"},
 	{"shard files are not closed", "node/drive/blob/write.go", "return w.file.file.Close()\n}\n\n// Abort", "return nil\n}\n\n// Abort", "./node/drive/blob", "TestCommitClosesFile"},
 	{"repair writes a shard at the wrong index", "erasure/fanout/rebuild.go", "b.want[i] = true", "b.want[(i+1)%len(b.want)] = true", "./erasure/fanout", "TestRebuildRestoresEveryShard"},
-	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "return len(found.bad) == 0 && len(found.unreachable) == 0, nil", "return true, nil", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
+	{"repair finishes while a shard is still missing", "cluster/repair/worker.go", "len(without(slices.Concat(found.bad, found.unreachable), rebuilt)) == 0", "true", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
 	{"repair omits the last byte of a block", "erasure/fanout/rebuild.go", "st.decodeSpan = span{0, st.size}", "st.decodeSpan = span{0, max(0, st.size-1)}", "./cluster/repair", "TestSecondFaultDuringRepairIsRepaired"},
 	{"repair resurrects shards of deleted data", "cluster/shardmove/coordinator.go", "return false, errors.Join(err, c.HungCalls.DeleteShards(ctx, c.Drives, created))", "return false, err", "./cluster/repair", "TestRepairDoesNotResurrectDeletedData"},
 	{"drive that is still starting counts as lost", "cluster/repair/shards.go", "k == kind.Corrupt || k == kind.NotFound", "k == kind.Corrupt || k == kind.NotFound || k == kind.Unavailable", "./cluster/repair", "TestSlowDriveStartupTriggersNoRepair"},
