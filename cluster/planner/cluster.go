@@ -29,8 +29,8 @@ type Drive struct {
 	Online bool
 	// Unprotected is set if the drive may receive data with scheme 1+0.
 	Unprotected bool
-	// Free is the number of bytes that new shards can use. If the drive is full, it is minus the
-	// number of bytes that must be deleted before it accepts shards again.
+	// Free is the number of bytes that new shards can use. It is negative if the drive has used
+	// part of its reserve.
 	Free int64
 	// Margin is the part of Free that is left to clients and rebuilds.
 	Margin int64

@@ -17,8 +17,11 @@ const (
 )
 
 // Margin returns the number of bytes above its reserve that moves and re-encoding leave free on a
-// drive.
-func Margin(st *node.Status) int64 { return min(st.TotalBytes/marginDivisor, maxMargin) }
+// drive. On a small drive, it is at least what the drive needs to stop being full. The shard log grows
+// in steps of that size, so a smaller margin would not keep the drive writable.
+func Margin(st *node.Status) int64 {
+	return max(min(st.TotalBytes/marginDivisor, maxMargin), node.ResumeBytes(st.ReserveBytes)-st.ReserveBytes)
+}
 
 // plannerDrive returns the planner's view of d, given its latest status.
 func (s *DriveSet) plannerDrive(d *cluster.DriveView, st *node.Status) planner.Drive {
@@ -27,7 +30,7 @@ func (s *DriveSet) plannerDrive(d *cluster.DriveView, st *node.Status) planner.D
 		Online: s.Alive(d.ID) && !st.Out, Free: st.FreeBytes - st.ReserveBytes, Margin: Margin(st),
 	}
 	if st.ReadOnly || d.Status.ReadOnly {
-		p.Free = min(0, st.FreeBytes-node.ResumeBytes(st.ReserveBytes))
+		p.Free = min(0, p.Free)
 	}
 	if len(s.View.Nodes) <= 1 { // the missing drives of a standalone server have no node
 		p.Node = id.Node{}
