@@ -25,6 +25,8 @@ import (
 type RemoteDrive interface {
 	node.Drive
 	SetStatus(node.Status)
+	// SetReachable(false) aborts the calls in flight, and rejects calls until SetReachable(true).
+	SetReachable(bool)
 }
 
 // Gossip reports which nodes are alive. It is implemented by *gossip.Gossip.

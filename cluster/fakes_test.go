@@ -207,6 +207,17 @@ type fakeRemoteDrive struct {
 	address string
 	mu      sync.Mutex
 	status  node.Status
+	aborts  int // number of times that the drive became unreachable
+	aborted bool
+}
+
+func (f *fakeRemoteDrive) SetReachable(reachable bool) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !reachable && !f.aborted {
+		f.aborts++
+	}
+	f.aborted = !reachable
 }
 
 func (f *fakeRemoteDrive) SetStatus(s node.Status) {

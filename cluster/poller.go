@@ -268,6 +268,13 @@ func (s *directoryState) handlePollResult(result pollResult) {
 	}
 }
 
+// failedPoll reports whether the last poll of a node failed. It returns false for a node that has
+// announced its shutdown, because such a node still finishes the writes in progress.
+func (s *directoryState) failedPoll(n id.Node) bool {
+	p := s.nodes[n]
+	return p != nil && p.unreachable && !p.removed
+}
+
 // sameDrives reports whether two drive reports are equal, ignoring free space.
 func sameDrives(a, b []node.Status) bool {
 	if len(a) != len(b) {

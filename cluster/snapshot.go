@@ -323,6 +323,7 @@ func (s *directoryState) updateRoutes(next *snapshot, nodes map[id.Node]*NodeVie
 			st.Out, st.Reason = true, "its node is unreachable"
 		}
 		r.drive.SetStatus(st)
+		r.drive.SetReachable(!s.failedPoll(claims[drive].node))
 		if !ok {
 			s.routed[drive] = r
 			routes.Add(r.drive)

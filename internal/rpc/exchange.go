@@ -18,6 +18,10 @@ const (
 	maxIdleStreams    = 128
 )
 
+// ErrUnreachable is the cause with which a caller cancels an Exchange once it knows that the peer
+// does not respond. The Exchange then does not wait for the peer to accept queued data.
+var ErrUnreachable = errors.New("the node is unreachable")
+
 // Exchange represents a request and its responses. It uses a pooled stream, to avoid the cost of
 // opening a stream for each request. An Exchange is not safe for concurrent use.
 type Exchange struct {
@@ -96,7 +100,11 @@ func (e *Exchange) open(ctx context.Context) error {
 // roundTrip sends req and receives resp on the current stream. It returns io.EOF if the stream
 // ended before req was sent.
 func (e *Exchange) roundTrip(ctx context.Context, req, resp any) error {
-	stop := context.AfterFunc(ctx, e.stream.Close)
+	stream := e.stream
+	stop := context.AfterFunc(ctx, func() {
+		stream.unreachable.Store(errors.Is(context.Cause(ctx), ErrUnreachable))
+		stream.Close()
+	})
 	err := e.stream.Send(req)
 	if err == nil && resp != nil {
 		if err = e.stream.Recv(resp); err == io.EOF {

@@ -10,7 +10,8 @@
 // In addition to the node.Drive contract, a Remote behaves as follows:
 //
 //   - No call exceeds its timeout in Config, regardless of what the peer does. Calls to a drive
-//     that is reported offline fail without contacting the peer.
+//     that is reported offline fail without contacting the peer. Calls in flight fail as soon as
+//     the node is reported unreachable (see SetReachable).
 //   - Writing the first block waits until the drive has accepted it, so a full, offline or missing
 //     drive is detected while the shard can still be placed elsewhere. Later writes return as soon
 //     as the block has been encrypted for the socket, without an intermediate copy. Their errors

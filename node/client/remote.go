@@ -26,6 +26,7 @@ type Remote struct {
 	client, background transferSlots
 	status             atomic.Pointer[node.Status]
 	hasStatus          atomic.Bool // whether SetStatus has been called
+	reachable          atomic.Pointer[reachability]
 }
 
 var _ node.Drive = (*Remote)(nil)
@@ -56,6 +57,7 @@ func NewRemote(cfg Config) (*Remote, error) {
 		background: newTransferSlots(cfg.MaxReads, node.MaxBackgroundWrites),
 	}
 	r.status.Store(&node.Status{ID: cfg.Drive, Out: true, Reason: "no status received from its node yet"})
+	r.reachable.Store(newReachability())
 	return r, nil
 }
 
@@ -79,13 +81,15 @@ func (r *Remote) checkOnline() error {
 }
 
 // callUnary calls a unary method of the shard service with a timeout.
-func callUnary[A any](ctx context.Context, r *Remote, timeout time.Duration, method string, req any) (*A, error) {
+func callUnary[A any](ctx context.Context, r *Remote, timeout time.Duration, method string, req any) (response *A, err error) {
 	if err := r.checkOnline(); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	return rpc.Call[A](ctx, r.conn, messages.FullMethodName(method), req)
+	err = r.call(ctx, timeout, func(ctx context.Context) (err error) {
+		response, err = rpc.Call[A](ctx, r.conn, messages.FullMethodName(method), req)
+		return err
+	})
+	return response, err
 }
 
 // Stat implements node.Drive.
@@ -187,13 +191,6 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 	if err := r.checkOnline(); err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, r.cfg.BlockTimeout)
-	defer cancel()
-	slots := r.slotsFor(ctx).reads
-	if err := r.acquireSlot(ctx, slots); err != nil {
-		return 0, err
-	}
-	defer func() { <-slots }()
 	var answer nodepb.ReadAnswer
 	a := rpc.Bulk{Message: &answer, Room: func(got int) ([]byte, error) {
 		if got != len(dst) {
@@ -202,11 +199,12 @@ func (r *Remote) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst 
 		return dst, nil
 	}}
 	x := r.cfg.Pool.Exchange(r.cfg.Address, messages.FullMethodName(messages.Read))
-	err = x.Do(ctx, &nodepb.ReadRequest{
+	q := &nodepb.ReadRequest{
 		Drive: r.cfg.Drive[:], Want: messages.FromSpec(want), Block: uint32(n), Off: uint32(off), Len: uint32(len(dst)),
 		Background: node.IsBackground(ctx),
 		ReadEnd:    uint32(node.ReadEnd(ctx)),
-	}, &a)
+	}
+	err = r.transfer(ctx, r.cfg.BlockTimeout, r.slotsFor(ctx).reads, func(ctx context.Context) error { return x.Do(ctx, q, &a) })
 	if err == nil && len(a.Data) != len(dst) {
 		_, err = a.Room(0)
 	}
