@@ -40,7 +40,7 @@ type storedPart struct {
 	part *metapb.Part
 	sum  []byte    // raw checksum bytes
 	md5  []byte    // plaintext MD5, if computed
-	end  time.Time // when the last byte of the body was read; no shard was durable before this time
+	end  time.Time // when the last byte was read; no shard of the part was durable before this time
 }
 
 // maxCommitDelay is the longest time allowed between reading the last byte of a body and proposing
@@ -165,13 +165,9 @@ func (dw *dataWriter) writeShards(ctx context.Context, w *partWriter, data id.Da
 		return err
 	}
 	w.src.prefetch()
-	scheme := dw.cfg.SchemeFor(w.length)
-	shards := scheme.K + scheme.M
-	chosen, spares := dw.cfg.Placer.Place(data, shards)
-	spec := fanout.PutSpec{
-		Data: data, Scheme: scheme, BlockLen: dw.cfg.Shards.BlockLen(scheme), Length: w.length,
-		Drives: chosen, Spares: spares, Margin: min(1, scheme.M),
-	}
+	spec := dw.newPutSpec(data, w.length)
+	// If too few drives are known to be writable already, fail before the client sends the body.
+	spec.KeepPartial = hasQuorum(spec)
 	var src io.Reader = w.src
 	switch {
 	case w.dataKey != nil:
@@ -187,21 +183,45 @@ func (dw *dataWriter) writeShards(ctx context.Context, w *partWriter, data id.Da
 		spec.Inspect = w.digests.write
 	}
 	drives, err := dw.cfg.Shards.Put(ctx, spec, src)
+	if partial, ok := errors.AsType[*fanout.PartialError](err); ok {
+		spec, drives, err = dw.rewriteShards(ctx, w, partial)
+	}
 	switch {
 	case err == nil:
 	case w.src.err != nil:
 		return classifyBodyError(w.src.err)
-	case countMissingDrives(chosen) > scheme.M-spec.Margin && dw.cfg.Placer.Full():
+	case !hasQuorum(spec) && dw.cfg.Placer.Full():
 		return kind.Wrap(kind.Full, err, "too few drives have free space; delete objects or add capacity")
 	default:
 		return err
 	}
-	w.part.DataId = data[:]
+	w.part.DataId = spec.Data[:]
 	w.part.Placement = &metapb.Placement{
-		Layout: erasure.Layout{Scheme: scheme, BlockLen: spec.BlockLen, Length: w.length}.Proto(),
+		Layout: erasure.Layout{Scheme: spec.Scheme, BlockLen: spec.BlockLen, Length: w.length}.Proto(),
 		Drives: encodeDrives(drives),
 	}
-	return dw.dropRemovedDrives(w.part.Placement, drives, scheme.M-spec.Margin)
+	return dw.dropRemovedDrives(w.part.Placement, drives, spec.Scheme.M-spec.Margin)
+}
+
+// newPutSpec chooses the scheme and the drives for data of the given stored length.
+func (dw *dataWriter) newPutSpec(data id.Data, length int64) fanout.PutSpec {
+	spec := fanout.PutSpec{Data: data, Length: length}
+	// A node can become unreachable after the scheme has been chosen and before the drives are. The
+	// second pass then chooses a scheme that fits the remaining drives.
+	for range 2 {
+		spec.Scheme = dw.cfg.SchemeFor(length)
+		spec.Margin = min(1, spec.Scheme.M)
+		if spec.Drives, spec.Spares = dw.cfg.Placer.Place(data, spec.Scheme.Shards()); hasQuorum(spec) {
+			break
+		}
+	}
+	spec.BlockLen = dw.cfg.Shards.BlockLen(spec.Scheme)
+	return spec
+}
+
+// hasQuorum reports whether spec assigns drives to enough shards for the write to succeed.
+func hasQuorum(spec fanout.PutSpec) bool {
+	return countMissingDrives(spec.Drives) <= spec.Scheme.M-spec.Margin
 }
 
 // dropRemovedDrives clears the entries of p for drives that left the cluster during the write. A

@@ -168,6 +168,14 @@ func newChecksumRequest(algorithm metapb.Checksum_Algorithm) *Checksum {
 // newSourcePipe returns a reader for a byte range of src. Close stops the reading goroutine and
 // waits for it to exit, so that the caller can safely zero the source key.
 func (dr *dataReader) newSourcePipe(ctx context.Context, src resolvedVersion, off, n int64) io.ReadCloser {
+	return startSourcePipe(func(w io.Writer) error {
+		_, err := dr.streamObject(ctx, src, off, n, w)
+		return err
+	})
+}
+
+// startSourcePipe runs write in a new goroutine, and returns a reader for its output and its error.
+func startSourcePipe(write func(io.Writer) error) *sourcePipe {
 	r, w := io.Pipe()
 	p := &sourcePipe{PipeReader: r, done: make(chan struct{})}
 	go func() {
@@ -177,8 +185,7 @@ func (dr *dataReader) newSourcePipe(ctx context.Context, src resolvedVersion, of
 				w.CloseWithError(kind.New(kind.Unknown, "object: panic while reading copy source: %v", v))
 			}
 		}()
-		_, err := dr.streamObject(ctx, src, off, n, w)
-		w.CloseWithError(err)
+		w.CloseWithError(write(w))
 	}()
 	return p
 }

@@ -21,6 +21,9 @@
 //   - If the outcome of the command is unknown, the shards are kept and the orphan sweep queries
 //     the group later. Deleting them could destroy an acknowledged object.
 //
+// If drives become unreachable during a write and only k shards remain, the write continues on
+// those. The data is then read back and written with a new placement (see rewriteShards).
+//
 // # Reads
 //
 // One linearizable query returns the manifest, the shard placement and any inline data. An object

@@ -29,6 +29,8 @@
 //  5. Padding is always zero, regardless of the previous contents of the buffers.
 //  6. The caller's goroutine reads exactly Length bytes from src. An error from src aborts the
 //     write, even if it is returned together with the last bytes.
+//  7. With KeepPartial, a write that loses its quorum to unreachable drives continues while K shards
+//     remain. It still fails, but the caller can read the data back (see PartialError).
 //
 // # Get
 //

@@ -28,6 +28,9 @@ type PutSpec struct {
 	// Margin is the number of shards that must be durable in addition to the minimum of K. It must
 	// be between 1 and M, or 0 if M is 0.
 	Margin int
+	// KeepPartial makes a write continue with as few as K shards if drives become unreachable. Put
+	// then returns a *PartialError.
+	KeepPartial bool
 	// Inspect, if set, is called with the bytes read from the source, in order. The calls are
 	// sequential, and run in a separate goroutine while Put is still reading. They all complete
 	// before Put returns. Inspect must not modify or retain its argument.
@@ -101,8 +104,8 @@ type putOp struct {
 
 // Put reads exactly spec.Length bytes from src and writes them as shards. It returns the drive of
 // each shard, or a zero ID for a missing shard. On success at least K+Margin shards are durable. On
-// error the shards are aborted or deleted. src is read in the caller's goroutine, and only after
-// memory has been granted.
+// any error except a *PartialError, the shards are aborted or deleted. src is read in the caller's
+// goroutine, and only after memory has been granted.
 func (f *Fanout) Put(ctx context.Context, spec PutSpec, src io.Reader) ([]id.Drive, error) {
 	layout, err := spec.validate()
 	if err != nil {

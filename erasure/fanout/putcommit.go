@@ -2,6 +2,7 @@ package fanout
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"holdfast/internal/id"
@@ -86,8 +87,12 @@ func (p *putOp) waitForCommits(ctx context.Context) error {
 			return err
 		}
 		if p.countShards(shardWriting) == 0 {
+			var err error
+			if p.countShards(shardCommitted) < p.quorum {
+				err = p.partialError()
+			}
 			p.mu.Unlock()
-			return nil
+			return err
 		}
 		lag.update(p.countShards(shardCommitted) >= p.quorum)
 		left := min(p.remainingGrace(lag.elapsed()), maxCommitGrace-lag.elapsed())
@@ -103,9 +108,14 @@ func (p *putOp) waitForCommits(ctx context.Context) error {
 	}
 }
 
-// finish completes the write and releases its buffers. If err is not nil, it rolls the write back.
-// After finish returns, the only blocks still in use are those owned by abandoned shards.
+// finish completes the write and releases its buffers. If err is not nil, it rolls the write back,
+// unless a PartialError leaves that to the caller. After finish returns, the only blocks still in
+// use are those owned by abandoned shards.
 func (p *putOp) finish(ctx context.Context, err error) ([]id.Drive, error) {
+	_, partial := errors.AsType[*PartialError](err)
+	if partial {
+		p.helpers.Wait() // the data will be used, so Inspect must receive all of it
+	}
 	if err != nil {
 		p.abortShards()
 	}
@@ -117,18 +127,12 @@ func (p *putOp) finish(ctx context.Context, err error) ([]id.Drive, error) {
 		p.f.freeStripe(st)
 	}
 	p.f.putBudget.Release(int64(len(p.stripes)) * p.stripeBytes())
-	drives := make([]id.Drive, len(p.shards))
-	missed := 0
-	for i := range p.shards {
-		if p.shards[i].state == shardCommitted {
-			drives[i] = p.shards[i].drive
-		} else {
-			missed++
-		}
-	}
+	drives, missed := p.committedDrives(), len(p.shards)-p.countShards(shardCommitted)
 	p.mu.Unlock()
 	if err != nil {
-		p.rollback(ctx, drives)
+		if !partial {
+			p.rollback(ctx, drives)
+		}
 		return nil, err
 	}
 	p.f.stats.missed.Add(uint64(missed))

@@ -256,7 +256,7 @@ func (p *putOp) fatalError() error {
 	if p.err != nil {
 		return p.err
 	}
-	if p.countShards(shardWriting)+p.countShards(shardCommitted) < p.quorum {
+	if live := p.countShards(shardWriting) + p.countShards(shardCommitted); live < p.quorum && !p.canKeepPartial(live) {
 		return p.quorumError()
 	}
 	return nil
