@@ -64,6 +64,7 @@ func TestLargeDrainMovesBeforeSurveyCompletes(t *testing.T) {
 			t.Errorf("after the survey of one group: %+v", p)
 		}
 		w.waitFor("counted", func() bool { return b.Progress().Surveyed })
+		synctest.Wait()
 		if p := b.Progress(); p.LeftShards != int64(w.countMisplaced()) || p.MovedShards+p.LeftShards != all {
 			t.Errorf("%d of %d shards are left: %+v", w.countMisplaced(), all, p)
 		}

@@ -106,10 +106,11 @@ func (r *Rebalancer) newTask(uint32) jobs.Task {
 		now.key, now.stable = debouncer.Poll(drives, r.space.hasRoomFunc(), r.cfg.Now())
 		for i := range drives.View.Drives {
 			d := &drives.View.Drives[i]
-			if d.State == metapb.Drive_GONE && !d.Metadata {
+			gone := d.State == metapb.Drive_GONE && !d.Metadata
+			if gone {
 				now.lost = append(slices.Clip(now.lost), d.ID)
 			}
-			now.emptying = now.emptying || len(now.lost) > 0 || drives.Disposition(d.ID) == shardmove.Leaving
+			now.emptying = now.emptying || gone || drives.Disposition(d.ID) == shardmove.Leaving
 		}
 		r.state.Store(now)
 		if now.stable && (!last.stable || now.kicks != last.kicks) || now.hasLostSince(last) {

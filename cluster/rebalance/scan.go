@@ -1,9 +1,12 @@
 package rebalance
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
@@ -52,11 +55,11 @@ type groupScan struct {
 	savedAt  time.Time
 	stored   bool // the stored position is not empty
 
-	last     *survey // nil before the first survey
-	next     phase
-	failures int       // consecutive surveys after which no progress was made
-	retryAt  time.Time // when the survey is repeated if work remains
-	err      error     // why the last survey or pass failed
+	last               *survey // nil before the first survey
+	next               phase
+	failures           int       // consecutive surveys after which no progress was made
+	retryAt            time.Time // when the survey is repeated if work remains
+	surveyErr, workErr error     // why the last survey and the last pass failed
 
 	checkAt time.Time // when the totals by scheme are queried next
 	applied uint64    // the group's applied index at that query
@@ -78,33 +81,43 @@ func newGroupScan(r *Rebalancer, group uint32) *groupScan {
 
 // step runs the survey or pass that is due, if any.
 func (s *groupScan) step(ctx context.Context) error {
-	state := s.r.state.Load()
+	state, pause := s.r.state.Load(), wait.NextTick(s.r.cfg.pollInterval)
 	switch {
 	case s.next == surveying && s.r.cfg.Now().Before(s.retryAt):
 	case s.next == surveying, s.isSurveyDue(ctx, state):
-		s.err = s.survey(ctx, state)
-		return s.finishStep(ctx)
+		s.surveyErr, pause = asFailure(s.survey(ctx, state)), 0
 	case s.next != idle && s.r.paused():
 		return jobs.ErrPaused
 	case s.next != idle && state.stable:
-		s.err = s.work(ctx)
-		return s.finishStep(ctx)
+		s.workErr, pause = asFailure(s.work(ctx)), 0
 	}
-	if s.err != nil { // the task keeps failing until the next attempt, but must notice changes
-		jobs.RunAgainIn(ctx, s.r.cfg.pollInterval)
-	}
-	return s.err
-}
-
-func (s *groupScan) finishStep(ctx context.Context) error {
 	if !s.r.leads(s.group) {
 		return jobs.ErrDone
 	}
-	if isInterruption(s.err) {
-		s.err = nil
+	// The task keeps failing until an attempt succeeds. It has its own backoff, because it must still
+	// notice changes.
+	jobs.RunAgainIn(ctx, pause)
+	return cmp.Or(s.surveyErr, s.workErr)
+}
+
+// asFailure returns err, or nil if it is only an interruption.
+func asFailure(err error) error {
+	if isInterruption(err) {
+		return nil
 	}
-	jobs.RunAgainIn(ctx, 0)
-	return s.err
+	return err
+}
+
+// acquire waits for a semaphore that the scans of other groups hold. The wait does not count as a stall.
+func acquire(ctx context.Context, s *semaphore.Weighted, weight int64) error {
+	for {
+		limited, cancel := context.WithTimeout(ctx, maxRetryInterval)
+		err := s.Acquire(limited, weight)
+		if cancel(); err == nil || ctx.Err() != nil {
+			return err
+		}
+		jobs.Advance(ctx, 0)
+	}
 }
 
 // isSurveyDue reports whether the last survey is out of date.
@@ -123,17 +136,17 @@ func (s *groupScan) isSurveyDue(ctx context.Context, state *clusterState) bool {
 		return true
 	case s.next != idle || now.Before(last.finished.Add(restFactor*last.took)):
 		return false
-	case last.hasWorkLeft():
+	case last.unfinished > 0:
 		return !now.Before(s.retryAt) && !s.r.cfg.Repairs.IsBusy(s.group)
 	case state.emptying && now.Sub(last.finished) >= maxRetryInterval:
 		return true
 	}
-	return now.Sub(last.finished) >= surveyInterval || s.hasPendingData(ctx)
+	return now.Sub(last.finished) >= surveyInterval || (last.pending == 0 || !now.Before(s.retryAt)) && s.hasPendingChanged(ctx)
 }
 
-// hasPendingData reports whether the group's totals show data that has to be re-encoded. It does not
-// query a group that has not changed.
-func (s *groupScan) hasPendingData(ctx context.Context) bool {
+// hasPendingChanged reports whether the group's totals show a different amount of data to re-encode than
+// the last survey found. It does not query a group that has not changed.
+func (s *groupScan) hasPendingChanged(ctx context.Context) bool {
 	r := s.r
 	_, applied := r.cfg.LeaderState(s.group)
 	if r.cfg.Now().Before(s.checkAt) || applied != 0 && applied == s.applied || r.driveSets.Current().View.Level < release.SchemeChanges {
@@ -147,7 +160,7 @@ func (s *groupScan) hasPendingData(ctx context.Context) bool {
 	}
 	s.applied = applied
 	pending, _ := usage.Pending(r.policy())
-	return pending.Count > 0
+	return usage.Counted && pending.Count != s.last.pending
 }
 
 // backOff delays the next survey, unless the cluster changes.

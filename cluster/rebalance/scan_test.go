@@ -141,3 +141,22 @@ func TestLateReferenceToLostDriveIsQueued(t *testing.T) {
 		}
 	})
 }
+
+// Only a change of the cluster can unblock the data, so further scans would be wasted.
+func TestDataWithoutSpareDriveIsNotScannedRepeatedly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, scheme42, 3, 2)
+		w.putObjects(10, 20_000)
+		w.repairs.overdue = w.driveIDs()[:1]
+		w.layout.updateDrive(w.repairs.overdue[0], func(d *cluster.DriveView) { d.Alive = false })
+		cfg := w.config()
+		meta := &observedMetadata{Metadata: cfg.Metadata}
+		cfg.Metadata = meta
+		_, stop := w.start(cfg)
+		defer stop()
+		time.Sleep(time.Hour)
+		if n := meta.scanned.Load(); n != 10 {
+			t.Errorf("%d records were scanned, want 10", n)
+		}
+	})
+}

@@ -23,7 +23,8 @@ type survey struct {
 	took     time.Duration
 
 	steps, urgent int64 // data IDs that can be moved or re-encoded, and those of them that are urgent
-	unfinished    int64 // data IDs that have not reached their goal
+	unfinished    int64 // data IDs that may make progress without a change of the cluster
+	pending       int64 // data IDs that do not have the policy's scheme
 	unplaceable   int64 // data IDs on lost drives whose shards no drive can receive
 
 	// The remaining fields are guarded by Rebalancer.mu once the survey has been published.
@@ -33,8 +34,6 @@ type survey struct {
 }
 
 func (v *survey) isLong() bool { return v.took >= longSurvey }
-
-func (v *survey) hasWorkLeft() bool { return v.unfinished > 0 }
 
 // survey plans every record of the group, queues the rebuilds, and decides what the scan does next.
 func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
@@ -58,7 +57,9 @@ func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
 	}
 	v.stale = v.stale || r.state.Load().key != state.key
 	r.cfg.Repairs.SetUnplaceable(s.group, v.unplaceable)
-	s.last = v
+	if s.last = v; v.steps == 0 {
+		s.workErr = nil
+	}
 	r.publish(s.group, v)
 	switch s.backOff(); {
 	case v.urgent > 0 && v.urgent < v.steps:
@@ -77,7 +78,7 @@ func (s *groupScan) fillSurvey(ctx context.Context, v *survey) error {
 	// needs those of all groups together, to rebuild them in the order of the disks.
 	speedup := lostSpeedup
 	if len(v.state.lost) == 0 {
-		if err := r.surveyTurn.Acquire(ctx, 1); err != nil {
+		if err := acquire(ctx, r.surveyTurn, 1); err != nil {
 			return err
 		}
 		defer r.surveyTurn.Release(1)
@@ -113,30 +114,27 @@ func (s *groupScan) fillSurvey(ctx context.Context, v *survey) error {
 // Data is not queued if no drive can receive the rebuilt shard. Reading it would achieve nothing and
 // delay other repairs. Unreadable data is queued, so that repair reports it.
 func (v *survey) add(drives *shardmove.DriveSet, ref fanout.Ref, step *planner.Step) (repair bool) {
-	v.counts.add(drives, ref, step)
-	switch step.Action {
-	case planner.Nothing:
+	if v.counts.add(drives, ref, step); step.Pending {
+		v.pending++
+	}
+	isLost := func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Lost }
+	switch {
+	case step.Action == planner.Nothing:
 		return false
-	case planner.Rebuild: // a shard without a drive has been queued by the command that stored its record
+	case step.Action == planner.Rebuild: // a shard without a drive was queued by the command that stored its record
 		v.unfinished++
-		return slices.ContainsFunc(ref.Drives, func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Lost || slices.Contains(v.state.lost, d) })
-	}
-	if v.unfinished++; isWork(step) || step.Reason == planner.Reclaiming {
-		v.steps++
-	}
-	if step.Urgent {
-		v.urgent++
-	}
-	readable := 0
-	for _, d := range ref.Drives {
-		if drives.Alive(d) {
-			readable++
+		return slices.ContainsFunc(ref.Drives, func(d id.Drive) bool { return isLost(d) || slices.Contains(v.state.lost, d) })
+	case isWork(step), step.Reason == planner.Reclaiming:
+		if v.unfinished, v.steps = v.unfinished+1, v.steps+1; step.Urgent {
+			v.urgent++
 		}
+	case step.Reason == planner.NoSpace, step.Reason == planner.Offline: // a hung drive recovers without notice
+		v.unfinished++
 	}
-	if !slices.ContainsFunc(ref.Drives, func(d id.Drive) bool { return drives.Disposition(d) == shardmove.Lost }) {
+	if !slices.ContainsFunc(ref.Drives, isLost) {
 		return false
 	}
-	if readable < ref.Layout.K {
+	if online := slices.DeleteFunc(slices.Clone(ref.Drives), func(d id.Drive) bool { return !drives.Alive(d) }); len(online) < ref.Layout.K {
 		return true
 	}
 	v.unplaceable++

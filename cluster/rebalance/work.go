@@ -68,11 +68,13 @@ func (s *groupScan) work(ctx context.Context) error {
 // run scans the records and waits for the steps that it has started. An interruption lets those steps
 // finish, unless a drive has been lost: its rebuild must not wait for a rate limit.
 func (p *pass) run(ctx context.Context) error {
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	steps, cancelSteps := context.WithCancel(ctx)
 	defer cancelSteps()
 	scan, stopScan := context.WithCancelCause(steps)
 	defer stopScan(nil)
-	go func() {
+	watcher.Go(func() {
 		for wait.Sleep(steps, p.r.cfg.pollInterval) == nil {
 			if err := p.checkScan(); errors.Is(err, errDriveLost) {
 				stopScan(err)
@@ -81,7 +83,7 @@ func (p *pass) run(ctx context.Context) error {
 				stopScan(err)
 			}
 		}
-	}()
+	})
 	err := p.eachPage(scan, &p.position.Worked, 1, func(page []fanout.Ref) error { return p.startPage(scan, steps, page) })
 	for _, job := range p.batch {
 		job.release(false)
@@ -165,7 +167,7 @@ func (p *pass) awaitsRelink(ctx context.Context, ref fanout.Ref, lastRollback fu
 // start runs a step in the background once it fits into the window. If it fails, it releases the
 // step's space.
 func (p *pass) start(ctx context.Context, weight int64, release func(bool), step func()) error {
-	err := p.r.window.Acquire(ctx, weight)
+	err := acquire(ctx, p.r.window, weight)
 	if err == nil {
 		if err = p.checkScan(); err != nil {
 			p.r.window.Release(weight)
