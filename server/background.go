@@ -75,10 +75,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	if err != nil {
 		return err
 	}
-	replicas, err := replicaplan.New(replicaplan.Config{
-		Layout: s.directory, Drives: c.drives, Monitor: r, Groups: host, NumGroups: c.meta.Groups, SetRole: host.SetRole, Members: groupMembers,
-		Now: s.cfg.Now, Logger: s.cfg.Logger,
-	})
+	replicas, err := replicaplan.New(replicaplan.Config{Layout: s.directory, Monitor: r, Groups: host, Members: groupMembers, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}
@@ -90,7 +87,8 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	c.repair, c.rebalance, c.replicas, c.lifecycle = r, b, replicas, l
 	s.jobs = jobs.New(host, s.cfg.Logger)
 	s.mu.Unlock()
-	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, func(ctx context.Context) { b.Run(ctx, s.jobs) }, replicas.Run, members.KeepRegistered)
+	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, func(ctx context.Context) { b.Run(ctx, s.jobs) }, members.KeepRegistered)
+	extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, replicas.Job()) })
 	if l != nil {
 		extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, l.Job()) })
 	}

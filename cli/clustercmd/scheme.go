@@ -230,7 +230,11 @@ func formatReencoding(st *operations.Status) string {
 		parts = append(parts, display.Count(s.Failed)+" failed and will be retried")
 	}
 	if s.GroupsLeft > 0 {
-		parts = append(parts, fmt.Sprintf("%s changing to %s", display.Plural(s.GroupsLeft, "metadata group"), display.Plural(s.Replicas, "replica")))
+		target := display.Plural(s.Replicas, "replica")
+		if st.Metadata != nil && st.Metadata.WantedCopies > 0 {
+			target += " or waiting for standbys"
+		}
+		parts = append(parts, fmt.Sprintf("%s changing to %s", display.Plural(s.GroupsLeft, "metadata group"), target))
 	}
 	if !s.Counted {
 		parts = append(parts, "not all metadata groups have reported")

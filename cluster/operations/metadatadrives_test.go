@@ -112,3 +112,20 @@ func TestMetadataDriveDoesNotStandInForDataDrive(t *testing.T) {
 		t.Errorf("draining the metadata drive: %v", err)
 	}
 }
+
+func TestSchemeChangeWaitsForStandbys(t *testing.T) {
+	w := newClusterWithMetadataDrives(t, 1, 6, 1)
+	g := &w.status[1]
+	planned, lagging := g.Members, slices.Clone(g.Members)
+	lagging[len(lagging)-1].Lag = time.Minute
+	for name, c := range map[string]struct {
+		members []replica.MemberStatus
+		left    int
+	}{"as planned": {planned, 0}, "a standby is missing": {planned[:len(planned)-1], 1}, "a standby lags": {lagging, 1}} {
+		g.Members = c.members
+		cs := clusterState{DriveSet: shardmove.NewDriveSet(w.View()), groups: w.status}
+		if _, left := cs.replicaProgress(); left != c.left {
+			t.Errorf("%s: %d groups are left, want %d", name, left, c.left)
+		}
+	}
+}

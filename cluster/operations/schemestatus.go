@@ -9,6 +9,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
+	"holdfast/meta/replica"
 )
 
 // SchemeStatus describes the schemes of the stored data and the progress of re-encoding. Counts
@@ -37,7 +38,7 @@ type SchemeStatus struct {
 	NoSpace      int64 `json:"no_space_count,omitempty"`
 	TooFewDrives int64 `json:"too_few_drives_count,omitempty"`
 	// Replicas is the number of voters that each metadata group should have, and GroupsLeft is the
-	// number of groups that do not have them yet.
+	// number of groups that do not have them yet, or whose standbys are not complete and caught up.
 	Replicas   int `json:"replicas"`
 	GroupsLeft int `json:"groups_left"`
 	// FullWidth is set if small objects use all data shards of the scheme.
@@ -194,14 +195,17 @@ func (cs *clusterState) schemeData() []SchemeData {
 }
 
 // replicaProgress returns the number of voters that each group should have, and the number of
-// groups that have a different number of voters or no leader.
+// groups that have no leader, a different number of voters or standbys, or a standby that has not
+// caught up.
 func (cs *clusterState) replicaProgress() (wanted, groupsLeft int) {
 	if !cs.UsesRoles() {
 		return cs.maxVoters(), 0
 	}
 	wanted, _ = cs.DesiredReplicaCounts()
 	for i := range cs.groups {
-		if len(voters(&cs.groups[i])) != wanted {
+		g := &cs.groups[i]
+		lagging := slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Standby && !m.IsCaughtUpStandby() })
+		if lagging || !cs.HasDesiredReplicas(g) {
 			groupsLeft++
 		}
 	}

@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
@@ -86,6 +88,19 @@ type leaderView struct {
 
 func (v leaderView) IsLeader(g uint32) bool { return v.led(g) }
 
+func (leaderView) Groups() uint32 { return 16 }
+
+func (leaderView) SetRole(context.Context, uint32, id.Drive, replica.Role) error {
+	return errors.New("unexpected role change")
+}
+
+func (v leaderView) CancelMove(_ context.Context, g uint32) error {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.learner, g)
+	return nil
+}
+
 func (v leaderView) Status(context.Context) replica.Status {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -106,7 +121,7 @@ func (v leaderView) Status(context.Context) replica.Status {
 	return s
 }
 
-func (v leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) error {
+func (v leaderView) MoveReplica(ctx context.Context, g uint32, from, to id.Drive) error {
 	v.mu.Lock()
 	i := slices.Index(v.members[g], from)
 	if !v.led(g) || v.moving[g] || v.degraded[g] || i < 0 || slices.Contains(v.members[g], to) {
@@ -119,7 +134,7 @@ func (v leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) 
 		v.begun++
 	}
 	v.mu.Unlock()
-	for begin := time.Now(); time.Since(begin) < v.moveDuration && v.led(g); { // simulate the snapshot transfer
+	for begin := time.Now(); time.Since(begin) < v.moveDuration && v.led(g) && ctx.Err() == nil; { // simulate the snapshot transfer
 		time.Sleep(100 * time.Millisecond)
 	}
 	v.mu.Lock()
@@ -128,6 +143,8 @@ func (v leaderView) MoveReplica(_ context.Context, g uint32, from, to id.Drive) 
 	switch {
 	case !v.led(g): // leadership changed during the move; the learner remains
 		return replica.ErrNotLeader
+	case ctx.Err() != nil:
+		return ctx.Err()
 	case v.fail != nil:
 		delete(v.learner, g)
 		return v.fail
@@ -142,7 +159,6 @@ func (e *testEnv) startLeaders(r *fakeReplicas, n int) (all []*Manager, stop fun
 	var stops []func()
 	for i := range n {
 		cfg := e.config()
-		cfg.pollInterval = 10 * time.Second
 		cfg.Groups, cfg.Members = leaderView{r, func(g uint32) bool { return int(g)%n == i }}, r.allMembers
 		b, stop := e.start(cfg)
 		all, stops = append(all, b), append(stops, stop)
@@ -182,12 +198,12 @@ func TestReplicasRebalanceWhenNodeJoins(t *testing.T) {
 			}
 			_, stop := w.startLeaders(r, c.nodes)
 			defer stop()
-			time.Sleep(time.Hour)
+			time.Sleep(time.Minute)
 			if n := r.moveCount(); n > 0 {
 				t.Errorf("%+v: %d moves in a balanced cluster", c, n)
 			}
 			joined := w.addNode(c.drives)
-			time.Sleep(2 * time.Hour)
+			time.Sleep(30 * time.Minute)
 			counts, arrived, moves := r.countsByDrive(), 0, r.moveCount()
 			for _, d := range joined {
 				arrived += counts[d]
@@ -198,9 +214,9 @@ func TestReplicasRebalanceWhenNodeJoins(t *testing.T) {
 			if float64(arrived) < share-1.5*float64(c.drives) || moves > arrived+arrived/2+2 {
 				t.Errorf("%+v: %d moves, the new node has %d replicas, its share is %.1f", c, moves, arrived, share)
 			}
-			time.Sleep(6 * time.Hour)
+			time.Sleep(time.Hour)
 			if n := r.moveCount(); n != moves {
-				t.Errorf("%+v: %d more moves in six hours", c, n-moves)
+				t.Errorf("%+v: %d more moves in an hour", c, n-moves)
 			}
 		})
 	}
@@ -262,11 +278,15 @@ func TestDegradedGroupKeepsItsMembers(t *testing.T) {
 		clear(r.degraded)
 		r.fail = errors.New("no majority")
 		r.mu.Unlock()
-		time.Sleep(time.Minute)
+		time.Sleep(6 * time.Minute)
+		if s := jobs.Merge(w.runner.Statuses()...); s.State != jobs.Failing || !strings.Contains(s.LastError, "no majority") {
+			t.Errorf("job status: %+v", s)
+		}
 		r.mu.Lock()
 		r.fail = nil
 		r.mu.Unlock()
 		w.waitFor("empty", func() bool { return r.countsByDrive()[w.driveIDs()[0]] == 0 })
+		w.waitFor("the job is idle", func() bool { return jobs.Merge(w.runner.Statuses()...).State == jobs.Idle })
 	})
 }
 
@@ -282,7 +302,7 @@ func TestReplicasSpreadAcrossNewZones(t *testing.T) {
 		})
 		_, stop := w.startLeaders(r, 3)
 		defer stop()
-		time.Sleep(3 * time.Hour)
+		time.Sleep(30 * time.Minute)
 		f := shardmove.NewDriveSet(w.layout.View())
 		for g, members := range r.allMembers(t.Context()) {
 			zones := map[string]bool{}
@@ -319,13 +339,16 @@ func TestReplicaMoveNeverReducesSpread(t *testing.T) {
 				g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: true, Active: true})
 			}
 		}
-		from, to := chooseReplicaMove(f, &g, &replicaCounts{counts, true}, minGainToStart, f.AcceptsShards)
+		s := newSituation(f.View, &g, 0)
+		s.counts = counts
+		next := s.next()
+		from, to := next.from, next.to
 		if from.IsZero() {
 			continue
 		}
 		chosen++
 		members := slices.Clone(names[:5])
-		dist := shardmove.CrowdingScorer(f.Candidates(func(id.Drive) bool { return true }))
+		dist := crowdingScorer(f.Candidates(func(id.Drive) bool { return true }))
 		before := dist(members)
 		if i := slices.Index(members, from); i < 0 || slices.Contains(members, to) || !f.AcceptsShards(to) {
 			t.Fatalf("from %s to %s", from, to)

@@ -2,6 +2,7 @@ package replicaplan
 
 import (
 	"context"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -9,11 +10,12 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
-	"holdfast/node/client"
+	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
 
@@ -66,7 +68,7 @@ func (e *testEnv) start(cfg Config) (b *Manager, stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		b.Run(ctx)
+		e.runner.Run(ctx, b.Job())
 	}()
 	return b, func() {
 		cancel()
@@ -92,13 +94,13 @@ func setGone(d *cluster.DriveView)    { d.State, d.Alive = metapb.Drive_GONE, fa
 
 type testEnv struct {
 	t      *testing.T
-	routes *client.Drives
 	layout *fakeLayout
+	runner *jobs.Runner
 	rng    *rand.Rand
 }
 
 func newTestEnv(t *testing.T, scheme erasure.Scheme, nodes, drives int) *testEnv {
-	w := &testEnv{t: t, routes: client.NewDrives(), layout: &fakeLayout{}, rng: rand.New(rand.NewPCG(1, uint64(nodes)))}
+	w := &testEnv{t: t, layout: &fakeLayout{}, runner: jobs.New(leaderView{}, slog.New(slog.DiscardHandler)), rng: rand.New(rand.NewPCG(1, uint64(nodes)))}
 	w.layout.view = &cluster.View{Version: 1, Cluster: id.Cluster{1}, Scheme: scheme, Settings: &metapb.Settings{}}
 	for range nodes {
 		w.addNode(drives)
@@ -114,7 +116,6 @@ func (e *testEnv) addNode(drives int) (names []id.Drive) {
 		for range drives {
 			name := id.Drive{byte(e.rng.Uint32()), byte(e.rng.Uint32()), n[0], byte(len(v.Drives))}
 			d := nodetest.NewDrive(name)
-			e.routes.Add(d)
 			v.Drives = append(v.Drives, cluster.DriveView{ID: name, Node: n, Alive: true, CapacityBytes: 1 << 40, Status: d.Status()})
 			names = append(names, name)
 		}
@@ -129,14 +130,20 @@ func (d fixedDowntime) Downtime(id.Drive) time.Duration { return time.Duration(d
 func (fixedDowntime) RepairAfter() time.Duration        { return 15 * time.Minute }
 
 func (e *testEnv) config() Config {
-	return Config{Layout: e.layout, Drives: e.routes, Monitor: fixedDowntime(0), NumGroups: func() uint32 { return 16 },
-		Members: func(context.Context) map[uint32][]id.Drive { return nil }}
+	return Config{Layout: e.layout, Monitor: fixedDowntime(0), Logger: slog.New(slog.DiscardHandler)}
 }
 
-func (e *testEnv) newManager(groups shardmove.Groups) *Manager {
-	cfg := e.config()
-	cfg.Groups = groups
-	m, err := New(cfg)
-	must(e.t, err)
-	return m
+// newSituation returns the situation of a group whose missing members have been missing for downtime.
+func newSituation(v *cluster.View, g *replica.GroupStatus, downtime time.Duration) *situation {
+	s := &situation{drives: shardmove.NewDriveSet(v), group: g, missingFor: map[uint64]time.Duration{}, repairAfter: 15 * time.Minute, settled: true}
+	s.downtime = func(d id.Drive) time.Duration {
+		if s.drives.Alive(d) {
+			return 0
+		}
+		return downtime
+	}
+	for _, m := range g.Members {
+		s.missingFor[m.RaftID] = downtime
+	}
+	return s
 }

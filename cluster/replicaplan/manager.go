@@ -1,31 +1,53 @@
-// Package replicaplan decides which drives hold the voters and standbys of each metadata group, and
-// applies the changes to the groups that this node leads.
 package replicaplan
 
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"log/slog"
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/replica"
 )
 
 const (
-	// repairInterval is the time between checks for missing replicas.
-	repairInterval = 2 * time.Second
-	// drainCheckInterval is the maximum delay between attempts to move pending replicas.
-	drainCheckInterval = 10 * time.Second
-	// maxRetryInterval is the time between checks of a balanced cluster.
-	maxRetryInterval = 10 * time.Minute
+	// idleInterval and busyInterval are the times between plans without and with pending work.
+	idleInterval, busyInterval = 2 * time.Second, 500 * time.Millisecond
+	// retryInterval is the maximum delay before a failed step or an incomplete count is retried.
+	retryInterval = 10 * time.Second
+	// recountInterval is how often the replicas of a balanced cluster are counted.
+	recountInterval = 10 * time.Minute
+	// countTimeout keeps an unresponsive node from delaying repairs.
+	countTimeout = 3 * time.Second
+	// unhealthyTargetTimeout is how long the target of a step may be offline before the step is
+	// canceled, so that other groups can proceed.
+	unhealthyTargetTimeout = 10 * time.Second
 )
+
+// maxConcurrentSteps limits the steps of each priority. A move transfers a snapshot and changes the
+// replica counts, whereas most role changes only wait for a few Raft ticks.
+var maxConcurrentSteps = [...]int{forSafety: 1, forScheme: 4, forBalance: 1}
+
+// Groups changes the members of the groups that this node leads. It is implemented by
+// *replica.Host.
+type Groups interface {
+	shardmove.Groups
+	Groups() uint32
+	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
+	CancelMove(ctx context.Context, group uint32) error
+	SetRole(ctx context.Context, group uint32, drive id.Drive, role replica.Role) error
+}
 
 // Monitor tracks offline drives. It is implemented by *repair.Repairer.
 type Monitor interface {
@@ -35,25 +57,19 @@ type Monitor interface {
 	RepairAfter() time.Duration
 }
 
-// Config holds the dependencies of a Manager.
+// Config holds the dependencies of a Manager. All are required.
 type Config struct {
 	Layout  shardmove.Layout
-	Drives  shardmove.DriveResolver
 	Monitor Monitor
-	Groups  shardmove.Groups
-	// NumGroups returns the number of object groups.
-	NumGroups func() uint32
-	// SetRole changes the role of a group's replica; see replica.Host.SetRole.
-	SetRole func(ctx context.Context, group uint32, drive id.Drive, role replica.Role) error
+	Groups  Groups
 	// Members maps each group in the cluster to the drives that hold its replicas. Groups that do
 	// not respond are omitted.
-	Members      func(ctx context.Context) map[uint32][]id.Drive
-	Now          func() time.Time
-	Logger       *slog.Logger
-	pollInterval time.Duration // the default is 1 second
+	Members func(ctx context.Context) map[uint32][]id.Drive
+	Logger  *slog.Logger
 }
 
-// Progress describes the replica changes in the groups that this node leads.
+// Progress describes the replica changes in the groups that this node leads. It does not cover the
+// repair of dead replicas.
 type Progress struct {
 	// Surveyed reports whether the counts are up to date for all of these groups.
 	Surveyed bool
@@ -62,83 +78,174 @@ type Progress struct {
 	MovedReplicas, LeftReplicas int64
 	// Draining holds the number of replicas on each draining drive.
 	Draining map[id.Drive]int64
+
+	key    shardmove.Fingerprint // the cluster state that the counts refer to
+	groups []uint32              // the groups that they cover
 }
 
-// Manager changes the members of the groups that this node leads.
+// Manager plans and runs the steps of the groups that this node leads.
 type Manager struct {
 	cfg       Config
 	driveSets shardmove.DriveSetCache
+	wake      chan struct{}
+	running   sync.WaitGroup
+	progress  atomic.Pointer[Progress]
 
-	mu              sync.Mutex
-	progress        Progress
-	replicasLeft    map[id.Drive]int64
-	replicaCoverage surveyCoverage
+	// The remaining fields are accessed only by the job.
+	groups      map[uint32]*groupState
+	debouncer   shardmove.Debouncer
+	counts      map[id.Drive]int
+	countedAt   time.Time // zero if counts is outdated
+	moved, done int64     // replicas moved since startup; steps completed since the job was idle
 }
 
-// surveyCoverage identifies the cluster state and the groups for which progress counts are valid.
-type surveyCoverage struct {
-	key    shardmove.Fingerprint
-	groups []uint32
+// groupState holds the history of a group since this node became its leader.
+type groupState struct {
+	missingSince map[uint64]time.Time // by Raft ID
+	run          *run                 // the step in progress, if any
+	failures     int
+	lastError    error
+	retryAt      time.Time
 }
 
-// New creates a Manager. Call Run to start it.
+// New creates a Manager. It does nothing until its Job runs.
 func New(cfg Config) (*Manager, error) {
-	if err := kind.Require("replicaplan", &cfg, "Layout", "Drives", "Monitor", "Groups", "NumGroups", "Members"); err != nil {
+	if err := kind.Require("replicaplan", &cfg, "Layout", "Monitor", "Groups", "Members", "Logger"); err != nil {
 		return nil, err
 	}
-	if cfg.Now == nil {
-		cfg.Now = time.Now
-	}
-	cfg.pollInterval, cfg.Logger = cmp.Or(cfg.pollInterval, time.Second), cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	return &Manager{cfg: cfg, driveSets: shardmove.DriveSetCache{Layout: cfg.Layout}}, nil
+	m := &Manager{cfg: cfg, driveSets: shardmove.DriveSetCache{Layout: cfg.Layout}, wake: make(chan struct{}, 1), groups: map[uint32]*groupState{}}
+	m.progress.Store(&Progress{})
+	return m, nil
 }
 
-// Run changes members until ctx is done.
-func (r *Manager) Run(ctx context.Context) {
-	var loops sync.WaitGroup
-	loops.Go(func() { r.repairLoop(ctx) })
-	r.balanceLoop(ctx)
-	loops.Wait()
+// Job returns the background job. It has one task per node, which covers the system group too, so
+// that all groups share one status query and the limits on concurrent steps.
+func (m *Manager) Job() jobs.Job {
+	return jobs.Job{Name: "metadata-replicas", Unit: "change", Scope: jobs.Node, Interval: idleInterval, Start: func(uint32) jobs.Task {
+		return jobs.Task{Step: m.poll, Wake: m.wake, Stop: m.running.Wait}
+	}}
 }
 
 // Progress returns a snapshot of the progress.
-func (r *Manager) Progress() Progress {
-	key, led := r.currentFingerprint(), r.ledGroups()
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p := r.progress
-	p.Surveyed = len(led) == 0 || r.replicaCoverage.key == key && isSubset(led, r.replicaCoverage.groups)
-	p.Draining = maps.Clone(r.replicasLeft)
+func (m *Manager) Progress() Progress {
+	p, drives := *m.progress.Load(), m.driveSets.Current()
+	led := shardmove.LedGroups(m.cfg.Groups, meta.SystemGroup, m.cfg.Groups.Groups())
+	unseen := slices.ContainsFunc(led, func(g uint32) bool { return !slices.Contains(p.groups, g) })
+	p.Surveyed = len(led) == 0 || p.Surveyed && !unseen && p.key == drives.Fingerprint(drives.Alive)
 	return p
 }
 
-func isSubset(sub, super []uint32) bool {
-	return !slices.ContainsFunc(sub, func(g uint32) bool { return !slices.Contains(super, g) })
+// poll plans the next step of each group, and starts the steps that are due. It returns the reasons
+// why groups are blocked or failing.
+func (m *Manager) poll(ctx context.Context) error {
+	m.collectResults(ctx)
+	drives := m.driveSets.Current()
+	key, settled := m.debouncer.Poll(drives, drives.Alive, time.Now())
+	led := m.ledGroups(ctx)
+	if settled && len(led) > 0 {
+		m.countReplicas(ctx)
+	}
+	p := &Progress{Surveyed: settled, MovedReplicas: m.moved, Draining: map[id.Drive]int64{}, key: key}
+	var problems []error
+	left, isPaused := int64(0), drives.View.Settings.GetRebalancePaused()
+	for i := range led {
+		g, state := &led[i], m.groups[led[i].Group]
+		s := situation{drives: drives, group: g, downtime: m.cfg.Monitor.Downtime, missingFor: state.trackMissing(g),
+			repairAfter: m.cfg.Monitor.RepairAfter(), counts: m.counts, settled: settled, failures: state.failures}
+		next := s.next()
+		p.add(drives, g, next.action != nothing && next.priority != forSafety || state.run != nil && state.run.priority != forSafety)
+		switch {
+		case state.run != nil:
+			state.run.supervise(drives, next)
+			jobs.Advance(ctx, 0) // a step can take hours, and fails if it stalls
+		case next.action == nothing:
+			state.failures, state.lastError = 0, nil
+			continue
+		case next.action == blocked:
+			state.lastError = errors.New(next.reason)
+		case next.isChange() && !time.Now().Before(state.retryAt) && m.hasSlot(g, next):
+			state.run = m.start(ctx, g.Group, next)
+		}
+		if left++; state.lastError != nil && (state.failures > 1 || next.action == blocked) {
+			problems = append(problems, fmt.Errorf("metadata group %d: %w", g.Group, state.lastError))
+		}
+	}
+	m.progress.Store(p)
+	if left == 0 {
+		m.done = 0
+	}
+	jobs.SetProgress(ctx, m.done, m.done+left)
+	if jobs.RunAgainIn(ctx, wait.NextTick(idleInterval)); left > int64(len(problems)) && !isPaused || !settled {
+		jobs.RunAgainIn(ctx, wait.NextTick(busyInterval))
+	}
+	if len(problems) == 0 && p.LeftReplicas > 0 && isPaused {
+		return jobs.ErrPaused
+	}
+	return cmp.Or(problems...)
 }
 
-func (r *Manager) paused() bool { return r.driveSets.Current().View.Settings.GetRebalancePaused() }
-
-func (r *Manager) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
-
-func (r *Manager) ledGroups() []uint32 {
-	return shardmove.LedGroups(r.cfg.Groups, meta.SystemGroup, r.cfg.NumGroups())
+// add records a group in p.
+func (p *Progress) add(drives *shardmove.DriveSet, g *replica.GroupStatus, pending bool) {
+	if p.groups = append(p.groups, g.Group); pending {
+		p.LeftReplicas++
+	}
+	for _, member := range g.Members {
+		if drives.Disposition(member.Drive) == shardmove.Leaving {
+			p.Draining[member.Drive]++
+		}
+	}
 }
 
-func (r *Manager) reachable(d id.Drive) bool {
-	drive, ok := r.cfg.Drives.Drive(d)
-	return ok && !drive.Status().Out
+// ledGroups returns the status of the groups that this node leads, and updates m.groups to match.
+func (m *Manager) ledGroups(ctx context.Context) []replica.GroupStatus {
+	led := slices.DeleteFunc(m.cfg.Groups.Status(ctx).Groups, func(g replica.GroupStatus) bool { return len(g.Members) == 0 })
+	maps.DeleteFunc(m.groups, func(group uint32, state *groupState) bool {
+		if slices.ContainsFunc(led, func(g replica.GroupStatus) bool { return g.Group == group }) {
+			return false
+		}
+		if state.run != nil {
+			state.run.supervise(m.driveSets.Current(), step{})
+		}
+		return state.run == nil // a step continues if leadership passes between local drives
+	})
+	for i := range led {
+		if m.groups[led[i].Group] == nil {
+			m.groups[led[i].Group], m.countedAt = &groupState{}, time.Time{}
+		}
+	}
+	return led
 }
 
-func (r *Manager) acceptsShardsFunc(drives *shardmove.DriveSet) func(id.Drive) bool {
-	return func(d id.Drive) bool { return drives.AcceptsShards(d) && r.reachable(d) }
+// countReplicas updates m.counts if it may be outdated.
+func (m *Manager) countReplicas(ctx context.Context) {
+	maxAge := recountInterval
+	if m.counts == nil || m.progress.Load().LeftReplicas > 0 {
+		maxAge = retryInterval
+	}
+	if !m.debouncer.Changed && time.Since(m.countedAt) < maxAge {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, countTimeout)
+	defer cancel()
+	members := m.cfg.Members(ctx)
+	m.counts, m.countedAt, m.debouncer.Changed = nil, time.Now(), false
+	if len(members) > int(m.cfg.Groups.Groups()) {
+		m.counts = map[id.Drive]int{}
+		for _, d := range slices.Concat(slices.Collect(maps.Values(members))...) {
+			m.counts[d]++
+		}
+	}
 }
 
-func (r *Manager) currentFingerprint() shardmove.Fingerprint {
-	drives := r.driveSets.Current()
-	return drives.Fingerprint(r.acceptsShardsFunc(drives))
-}
-
-func (r *Manager) pollDebouncer(d *shardmove.Debouncer) (key shardmove.Fingerprint, stable bool) {
-	drives := r.driveSets.Current()
-	return d.Poll(drives, r.acceptsShardsFunc(drives), r.cfg.Now())
+// trackMissing returns how long each unavailable member has been unavailable.
+func (s *groupState) trackMissing(g *replica.GroupStatus) map[uint64]time.Duration {
+	since, missingFor := map[uint64]time.Time{}, map[uint64]time.Duration{}
+	for _, m := range g.Members {
+		if m.UnavailableReason() != "" {
+			since[m.RaftID] = cmp.Or(s.missingSince[m.RaftID], time.Now())
+			missingFor[m.RaftID] = time.Since(since[m.RaftID])
+		}
+	}
+	s.missingSince = since
+	return missingFor
 }

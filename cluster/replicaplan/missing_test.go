@@ -1,72 +1,21 @@
 package replicaplan
 
 import (
-	"context"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
-
-// slowReplicaGroups simulates replica moves that take minutes. A move starts over if it is left
-// unattended for 30 seconds, because the leader removes the learner.
-type slowReplicaGroups struct {
-	*fakeGroups
-	begun, left map[uint32]time.Time
-}
-
-func (s *slowReplicaGroups) MoveReplica(ctx context.Context, group uint32, _, _ id.Drive) error {
-	if time.Since(s.left[group]) > 30*time.Second {
-		s.begun[group] = time.Now()
-	}
-	defer func() { s.left[group] = time.Now() }()
-	select {
-	case <-time.After(time.Until(s.begun[group].Add(5 * time.Minute))):
-		s.status.Groups[group].Members[0].Lost = false
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// Slow moves in several groups must all complete, one after the other.
-func TestSlowReplicaMovesComplete(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 7, 1)
-		g := &slowReplicaGroups{&fakeGroups{}, map[uint32]time.Time{}, map[uint32]time.Time{}}
-		for n := range uint32(4) {
-			lost := replica.MemberStatus{RaftID: 1, Drive: w.driveIDs()[1], Voter: true, Active: true, Lost: true}
-			g.status.Groups = append(g.status.Groups, replica.GroupStatus{Group: n, Members: []replica.MemberStatus{lost}})
-		}
-		b := w.newManager(g)
-		since := map[memberKey]time.Time{}
-		for begin := time.Now(); time.Since(begin) < time.Hour; time.Sleep(repairInterval) {
-			b.repairReplicas(t.Context(), since)
-		}
-		if missing := b.missingReplicas(t.Context()); len(missing) > 0 {
-			t.Errorf("%d of 4 are still missing after an hour", len(missing))
-		}
-	})
-}
-
-// moveRecorder records the targets of replica moves.
-type moveRecorder struct {
-	*fakeGroups
-	to []id.Drive
-}
-
-func (r *moveRecorder) MoveReplica(_ context.Context, _ uint32, _, to id.Drive) error {
-	r.to = append(r.to, to)
-	return nil
-}
 
 // A group must have at most one replica per drive. The test covers a replica that is being rebuilt
 // in place, and a drive that already has two replicas.
@@ -83,14 +32,9 @@ func TestReplicaTargetAvoidsMemberDrives(t *testing.T) {
 		members []replica.MemberStatus
 		missing int
 	}{{rebuilding, 0}, {twice, 1}} {
-		g := &moveRecorder{fakeGroups: &fakeGroups{}}
-		g.status.Groups = []replica.GroupStatus{{Group: 1, Members: c.members}}
-		b := w.newManager(g)
-		if err := b.rebuildReplica(t.Context(), missingReplica{c.members[c.missing], 1, "a test"}); err != nil {
-			t.Fatal(err)
-		}
-		if len(g.to) != 1 || g.to[0] == drive(0) || g.to[0] == drive(1) || g.to[0] == drive(2) {
-			t.Errorf("%+v: replica %d moves to %v", c.members, c.members[c.missing].RaftID, g.to)
+		g := replica.GroupStatus{Group: 1, Members: c.members}
+		if to := newSituation(w.layout.View(), &g, time.Hour).replacement(c.members[c.missing].Drive); to.IsZero() || slices.Contains(shardmove.Voters(&g), to) {
+			t.Errorf("%+v: replica %d moves to %v", c.members, c.members[c.missing].RaftID, to)
 		}
 	}
 }
@@ -116,21 +60,15 @@ func TestMissingReplicaReplacement(t *testing.T) {
 	} {
 		w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 7, 1)
 		l := w.layout
-		g := &fakeGroups{}
-		b := w.newManager(g)
 		name := w.driveIDs()[1]
 		var members []replica.MemberStatus
 		for i := range 5 {
 			members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.driveIDs()[i], Voter: true, Active: i != 1 || what == heard, Lost: c.lost && i == 1})
 		}
-		g.status.Groups = []replica.GroupStatus{{Group: 1, Members: members}}
+		g := replica.GroupStatus{Group: 1, Members: members}
 		l.updateDrive(name, c.change)
-		since := map[memberKey]time.Time{}
-		b.repairReplicas(t.Context(), since)
-		b.cfg.Now, b.cfg.Monitor = func() time.Time { return time.Now().Add(c.after) }, fixedDowntime(c.after)
-		b.repairReplicas(t.Context(), since)
 		var got string
-		for _, m := range g.moves[:min(1, len(g.moves))] {
+		if m := newSituation(l.View(), &g, c.after).next(); m.isChange() {
 			got = "other"
 			if m.to == name {
 				got = "same"
@@ -150,21 +88,18 @@ func TestReplicaRebuildReusesExistingLearner(t *testing.T) {
 		for _, takes := range []bool{true, false} {
 			w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 7, 1)
 			l := w.layout
-			g := &fakeGroups{}
-			b := w.newManager(g)
 			var members []replica.MemberStatus
 			for i := range 5 {
 				members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.driveIDs()[i], Voter: true, Active: i != 1})
 			}
 			begun := w.driveIDs()[n]
-			g.status.Groups = []replica.GroupStatus{{Group: 1, Members: append(members, replica.MemberStatus{RaftID: 6, Drive: begun})}}
+			g := replica.GroupStatus{Group: 1, Members: append(members, replica.MemberStatus{RaftID: 6, Drive: begun})}
 			l.updateDrive(w.driveIDs()[1], setGone)
 			if !takes {
 				l.updateDrive(begun, setOffline)
 			}
-			b.repairReplicas(t.Context(), map[memberKey]time.Time{})
-			if len(g.moves) != 1 || (g.moves[0].to == begun) != takes {
-				t.Errorf("drive %d, accepts shards %t: moves = %+v", n, takes, g.moves)
+			if next := newSituation(l.View(), &g, 0).next(); next.action != move || (next.to == begun) != takes {
+				t.Errorf("drive %d, accepts shards %t: step = %+v", n, takes, next)
 			}
 		}
 	}
@@ -177,19 +112,27 @@ func TestReplicaTargetMaximizesSpread(t *testing.T) {
 		l.view.Drives[i].Node = id.Node{byte(i/3 + 1)}
 	}
 	l.view.Nodes = l.view.Nodes[:3]
+	l.view.Drives[3].Alive, l.view.Drives[8].Alive = false, false
 	f := shardmove.NewDriveSet(l.View())
+	replace := func(group uint32, voters []id.Drive, from id.Drive) id.Drive {
+		g := replica.GroupStatus{Group: group}
+		for _, d := range voters {
+			g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: true})
+		}
+		return newSituation(f.View, &g, time.Hour).replacement(from)
+	}
 	name := func(i int) id.Drive { return w.driveIDs()[i] }
 	// The members are on nodes 1, 1, 2, 3 and 3. The member on node 2 is lost.
 	members := []id.Drive{name(0), name(1), name(3), name(6), name(7)}
 	for group := range uint32(17) {
-		to, ok := shardmove.ReplicaTarget(f.Candidates(func(d id.Drive) bool { return d != name(3) }), group, members, name(3))
-		if !ok || f.Drive(to).Node != (id.Node{2}) {
+		to := replace(group, members, name(3))
+		if to.IsZero() || f.Drive(to).Node != (id.Node{2}) {
 			t.Fatalf("group %d: to %s on node %v", group, to, f.Drive(to).Node)
 		}
 	}
 	counts := map[id.Drive]int{}
 	for group := range uint32(17) {
-		to, _ := shardmove.ReplicaTarget(f.Candidates(f.AcceptsShards), group, members[:4], name(9-1))
+		to := replace(group, members[:4], name(8))
 		counts[to]++
 	}
 	if len(counts) < 2 {
@@ -197,20 +140,56 @@ func TestReplicaTargetMaximizesSpread(t *testing.T) {
 	}
 }
 
-type move struct {
-	group    uint32
-	from, to id.Drive
+// Slow rebuilds in several groups must all complete, and must not wait for a slow move or for the
+// end of a pause.
+func TestSlowRebuildsComplete(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 6, 1)
+		drives := w.driveIDs()
+		r := newFakeReplicas(t, 3, 3, drives[:3])
+		r.moveDuration = 70 * time.Minute
+		_, stop := w.startLeaders(r, 1)
+		defer stop()
+		w.layout.updateDrive(drives[1], setDraining)
+		w.waitFor("a move has begun", func() bool { return r.moveCount() > 0 })
+		w.layout.update(func(v *cluster.View) { v.Settings = &metapb.Settings{RebalancePaused: true} })
+		w.layout.updateDrive(drives[0], setGone)
+		for left := 2; left >= 0; left-- {
+			time.Sleep(r.moveDuration + 10*time.Second)
+			if n, job := r.countsByDrive()[drives[0]], w.runner.Statuses()[0]; n != left || job.State == jobs.Stalled || job.LastError != "" {
+				t.Fatalf("%d replicas are on the lost drive, want %d; job status: %+v", n, left, job)
+			}
+		}
+	})
 }
 
-// fakeGroups reports a fixed status and records the moves.
-type fakeGroups struct {
-	status replica.Status
-	moves  []move
+func TestBlockedGroupMakesJobFail(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, erasure.Scheme{K: 2, M: 1}, 3, 1)
+		r := newFakeReplicas(t, 17, 3, w.driveIDs())
+		_, stop := w.startLeaders(r, 1)
+		defer stop()
+		w.layout.updateDrive(w.driveIDs()[1], setGone)
+		time.Sleep(6 * time.Minute)
+		if job := w.runner.Statuses()[0]; job.State != jobs.Failing || !strings.Contains(job.LastError, "add a drive") {
+			t.Errorf("job status: %+v", job)
+		}
+		w.addNode(1)
+		w.waitFor("the job is idle", func() bool { return w.runner.Statuses()[0].State == jobs.Idle })
+		if n := r.countsByDrive()[w.driveIDs()[1]]; n > 0 {
+			t.Errorf("%d replicas are on the lost drive", n)
+		}
+	})
 }
 
-func (g *fakeGroups) IsLeader(uint32) bool                  { return true }
-func (g *fakeGroups) Status(context.Context) replica.Status { return g.status }
-func (g *fakeGroups) MoveReplica(_ context.Context, group uint32, from, to id.Drive) error {
-	g.moves = append(g.moves, move{group, from, to})
-	return nil
+// The voter that an interrupted repair was replacing can return.
+func TestLearnerOfUnneededRepairIsRemoved(t *testing.T) {
+	m := newRoleModel(t, 1, 6, 0)
+	free := slices.IndexFunc(m.view.Drives, func(d cluster.DriveView) bool { return !slices.Contains(shardmove.Voters(&m.group), d.ID) })
+	m.group.Members = append(m.group.Members, replica.MemberStatus{Drive: m.view.Drives[free].ID, Active: true})
+	s := newSituation(m.view, &m.group, 0)
+	s.settled = false
+	if next := s.next(); next.action != cancelMove {
+		t.Errorf("step: %+v", next)
+	}
 }

@@ -29,7 +29,7 @@ func TestNewLeaderResumesReplicaMove(t *testing.T) {
 				_, stop := w.start(cfg)
 				defer stop()
 			}
-			time.Sleep(time.Hour)
+			time.Sleep(20 * time.Minute)
 			was := r.moveCount()
 			change(w)
 			w.waitFor(what+": a move has begun", func() bool { return r.moveCount() > was })
@@ -92,7 +92,7 @@ func TestNewDrivesUseShorterDebounce(t *testing.T) {
 		defer stop()
 		was := 0
 		begun := func() bool { return r.moveCount() > was }
-		time.Sleep(time.Hour)
+		time.Sleep(20 * time.Minute)
 		was = r.moveCount()
 		w.addNode(1)
 		time.Sleep(2 * time.Second)
@@ -133,7 +133,7 @@ func TestProgressWaitsForReplicaSurvey(t *testing.T) {
 			}
 			return left, ok
 		}
-		time.Sleep(time.Hour)
+		time.Sleep(20 * time.Minute)
 		if left, ok := known(); left != 0 || !ok {
 			t.Fatalf("in a balanced cluster: %d left, surveyed %t", left, ok)
 		}
@@ -147,8 +147,40 @@ func TestProgressWaitsForReplicaSurvey(t *testing.T) {
 			time.Sleep(100 * time.Millisecond)
 		}
 		moved := r.moveCount()
-		if time.Sleep(time.Hour); moved == was || r.moveCount() != moved {
+		if time.Sleep(20 * time.Minute); moved == was || r.moveCount() != moved {
 			t.Errorf("%d moves when completion was reported, %d in the end", moved-was, r.moveCount()-was)
 		}
 	})
+}
+
+// A move can be interrupted by a leader change while rebalancing is paused, or stop being useful.
+func TestInterruptedMoveLeavesNoLearner(t *testing.T) {
+	for what, change := range map[string]func(v *cluster.View){
+		"rebalancing is paused":  func(v *cluster.View) { v.Settings = &metapb.Settings{RebalancePaused: true} },
+		"the target is draining": func(v *cluster.View) { setDraining(&v.Drives[5]) },
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			w := newTestEnv(t, erasure.Scheme{K: 2, M: 2}, 5, 1)
+			r := newFakeReplicas(t, 17, 3, w.driveIDs())
+			var second atomic.Bool
+			for i := range 2 {
+				cfg := w.config()
+				cfg.Groups, cfg.Members = leaderView{r, func(uint32) bool { return second.Load() == (i == 1) }}, r.allMembers
+				_, stop := w.start(cfg)
+				defer stop()
+			}
+			time.Sleep(10 * time.Minute)
+			was := r.moveCount()
+			w.addNode(1)
+			w.waitFor("a move has begun", func() bool { return r.moveCount() > was })
+			w.layout.update(change)
+			second.Store(true)
+			time.Sleep(7 * time.Second)
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			if len(r.learner) > 0 {
+				t.Errorf("%s: learners remain: %v", what, r.learner)
+			}
+		})
+	}
 }

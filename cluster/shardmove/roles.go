@@ -54,6 +54,9 @@ func (s *DriveSet) DesiredReplicaCounts() (voters, dataCopies int) {
 	}
 	voters = replica.ReplicationFactor(max(1, metadata+data), s.View.Scheme.M)
 	switch {
+	case metadata == 0 && s.View.Scheme.M > 0 && voters < minFaultTolerantVoters:
+		// Drives were lost. Shrinking to one voter would discard the last redundant copy.
+		return minFaultTolerantVoters, 0
 	case metadata == 0:
 		return placement.ReduceReplicas(s.DrivesPerNode(), voters), 0
 	case len(paths) == 1 && s.hasOneNode():
@@ -62,6 +65,14 @@ func (s *DriveSet) DesiredReplicaCounts() (voters, dataCopies int) {
 		voters = min(voters, max(minFaultTolerantVoters, metadata-1+metadata%2))
 	}
 	return voters, min(data, s.View.Scheme.M+1)
+}
+
+// HasDesiredReplicas reports whether a group has as many voters and standbys as
+// DesiredReplicaCounts calls for.
+func (s *DriveSet) HasDesiredReplicas(g *replica.GroupStatus) bool {
+	voters, dataCopies := s.DesiredReplicaCounts()
+	onData := len(slices.DeleteFunc(Voters(g), s.IsMetadata))
+	return len(Voters(g)) == voters && len(Standbys(g)) == max(0, dataCopies-onData)
 }
 
 // DrivesPerNode returns the number of data drives on each node, in ascending order. It counts only
@@ -112,21 +123,6 @@ func (s *DriveSet) PlanRoles(g *replica.GroupStatus, numVoters, dataCopies int, 
 	return placement.Roles(placement.RoleRequest{
 		Group: g.Group, Metadata: metadata, Data: data, Voters: numVoters, DataCopies: dataCopies, Held: held,
 	})
-}
-
-// ReplacementVoter returns the drive that should replace oldDrive as a voter of the group. It
-// applies only if UsesRoles is true. The returned drive may already hold a standby of the group.
-func (s *DriveSet) ReplacementVoter(g *replica.GroupStatus, oldDrive id.Drive, accepts func(id.Drive) bool) (best id.Drive, ok bool) {
-	current := Voters(g)
-	others := slices.DeleteFunc(slices.Clone(current), func(d id.Drive) bool { return d == oldDrive })
-	planned, _ := s.PlanRoles(g, len(current), 0, func(d id.Drive) bool { return slices.Contains(others, d) || d != oldDrive && accepts(d) })
-	crowding := CrowdingScorer(append(s.View.Candidates(), s.View.MetadataCandidates()...))
-	for _, d := range planned {
-		if !slices.Contains(others, d) && (!ok || crowding(append(others, d)) < crowding(append(others, best))) {
-			best, ok = d, true
-		}
-	}
-	return best, ok
 }
 
 // Standbys returns the drives of the group's standbys.

@@ -168,7 +168,8 @@
 //
 // The leader makes sure that its group leaves a joint configuration. If the leader changes during a
 // move, the caller runs MoveReplica again on the new leader, which resumes with the existing
-// learner. The leader eventually removes a learner that no move is using.
+// learner. If the move is no longer wanted, the caller runs CancelMove. The leader also removes a
+// learner that no move has used for 30 seconds.
 //
 // A sole voter has no peer to transfer leadership to. It therefore enters an explicit joint
 // configuration with the learner and transfers leadership while in that configuration. The new

@@ -39,6 +39,18 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 	return h.changeMembership(ctx, group, func(ctx context.Context, v *groupView) (bool, error) { return h.moveStep(ctx, v, from, to) })
 }
 
+// CancelMove removes the learners that interrupted moves have left in a group. It never removes a
+// voter or a standby. Like MoveReplica, it must be called on the leader's host.
+func (h *Host) CancelMove(ctx context.Context, group uint32) error {
+	return h.changeMembership(ctx, group, func(_ context.Context, v *groupView) (bool, error) {
+		learners := v.config.transientLearners()
+		if len(learners) > 0 {
+			h.proposeRoleChange(v, pb.ConfChangeRemoveNode, learners[0], nil, NoRole)
+		}
+		return len(learners) == 0, nil
+	})
+}
+
 // changeMembership calls step until it reports that a membership change is complete, and then waits
 // until a quorum knows of the change. It runs only one change per group at a time.
 func (h *Host) changeMembership(ctx context.Context, group uint32, step func(context.Context, *groupView) (done bool, err error)) error {

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"holdfast/cluster"
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/replicaplan"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/meta/replica"
-	"holdfast/node/client"
 	"holdfast/proto/metapb"
 )
 
@@ -23,7 +23,6 @@ import (
 // do.
 type rebalanceSim struct {
 	*sim
-	routes      *client.Drives
 	rebalancers []*replicaplan.Manager
 
 	view sync.Mutex
@@ -42,7 +41,6 @@ func (s *rebalanceSim) View() *cluster.View {
 // joinHost adds a host's drive to the layout.
 func (s *rebalanceSim) joinHost(host int) {
 	d := nodetest.NewDrive(s.drives[host].ID)
-	s.routes.Add(d)
 	s.view.Lock()
 	defer s.view.Unlock()
 	v := *s.now
@@ -67,7 +65,7 @@ func (s *rebalanceSim) groupStatuses(ctx context.Context) []replica.GroupStatus 
 }
 
 func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int, groups uint32) *rebalanceSim {
-	e := &rebalanceSim{routes: client.NewDrives(), now: &cluster.View{Version: 1, Settings: &metapb.Settings{}}}
+	e := &rebalanceSim{now: &cluster.View{Version: 1, Settings: &metapb.Settings{}}}
 	e.sim = newCustomSim(t, seed, hosts, 1, factor, groups, func(s *sim) { s.cfg.Bootstrap = newBootstrap(factor, s.drives[:initialHosts]) })
 	for i := range initialHosts {
 		e.joinHost(i)
@@ -76,14 +74,14 @@ func newRebalanceSim(t *testing.T, seed uint64, hosts, initialHosts, factor int,
 	var all sync.WaitGroup
 	for i := range hosts {
 		b, err := replicaplan.New(replicaplan.Config{
-			NumGroups: e.host(i).Groups, Monitor: e, Drives: e.routes, Layout: e, Groups: e.host(i),
+			Monitor: e, Layout: e, Groups: e.host(i),
 			Members: func(ctx context.Context) map[uint32][]id.Drive { return shardmove.MembersByGroup(e.groupStatuses(ctx)) }, Logger: testLogger(t),
 		})
 		if err != nil {
 			t.Fatal(err)
 		}
 		e.rebalancers = append(e.rebalancers, b)
-		all.Go(func() { b.Run(ctx) })
+		all.Go(func() { jobs.New(e.host(i), testLogger(t)).Run(ctx, b.Job()) })
 	}
 	t.Cleanup(func() { cancel(); all.Wait() })
 	return e

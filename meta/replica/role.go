@@ -27,8 +27,9 @@ func (r Role) String() string { return [...]string{"none", "voter", "standby"}[r
 
 // SetRole adds, promotes, demotes or removes the group's replica on a drive. Unlike MoveReplica, it
 // can change the number of voters. It returns once the change is committed and any new replica has
-// caught up. A voter is demoted or removed only while all other voters are healthy. The last voter
-// is never demoted or removed.
+// caught up. A ready voter is demoted or removed only while all other voters are ready too. Any
+// other voter is removed as soon as the ready voters form a quorum without it. The last voter is
+// never demoted or removed.
 //
 // Like MoveReplica, SetRole must be called on the leader's host. If it is interrupted, calling it
 // again resumes the change.
@@ -74,12 +75,17 @@ func (h *Host) advanceNonVoter(v *groupView, drive id.Drive, role Role) (done bo
 // advanceDemotion performs the next step in removing a voter or demoting it to a standby.
 func (h *Host) advanceDemotion(v *groupView, voter uint64, role Role) error {
 	unavailable := func(m MemberStatus) bool { return m.Voter && (m.UnavailableReason() != "" || m.Restoring) }
+	isReady := func(raftID uint64) bool { m := v.member(raftID); return m.Ready() }
+	others := slices.DeleteFunc(slices.Clone(v.config.conf.Voters), func(raftID uint64) bool { return raftID == voter })
+	m := v.member(voter)
+	// Removing a voter that contributes nothing to the quorum cannot reduce the fault tolerance.
+	dispensable := role == NoRole && !m.Ready() && isQuorum(others, isReady)
 	switch {
-	case len(v.config.conf.Voters) == 1:
+	case len(others) == 0:
 		return kind.New(kind.Conflict, "cannot remove the only voter of group %d", v.Group)
-	case slices.ContainsFunc(v.Members, unavailable):
+	case !dispensable && slices.ContainsFunc(v.Members, unavailable) && !unavailable(m):
 		return kind.New(kind.Conflict, "cannot remove a voter from group %d while any voter is unavailable", v.Group)
-	case !v.Stable():
+	case !dispensable && !v.Stable():
 	case voter == v.LeaderRaftID:
 		h.requestStepDown(v.Group)
 	case role == Standby:

@@ -275,3 +275,40 @@ func TestOneFullMetadataDriveMakesGroupFull(t *testing.T) {
 		s.close()
 	})
 }
+
+func TestSetRoleRemovesDeadVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1, 6, 5, 1)
+		s.putKeys(1, 30)
+		voters := s.hostsWithRole(replica.Voter)
+		s.crash(voters[0])
+		s.crash(voters[1])
+		time.Sleep(time.Minute)
+		if err := s.host(s.waitForLeader(1)).SetRole(t.Context(), 1, s.drives[voters[2]].ID, replica.NoRole); !kind.Is(err, kind.Conflict) {
+			t.Fatalf("removing a healthy voter: %v", err)
+		}
+		s.setRole(s.drives[voters[0]].ID, replica.NoRole)
+		s.setRole(s.drives[voters[1]].ID, replica.NoRole)
+		s.crash(voters[2]) // three voters tolerate this, unlike the five before
+		s.checkKeys(30)
+		s.close()
+	})
+}
+
+func TestCancelMoveRemovesOnlyTheLearner(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, _, _, free := newStandbySim(t, 1, 3, func(*sim) {})
+		s.crash(free[0])
+		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+		defer cancel()
+		leader := s.host(s.waitForLeader(1))
+		if err := leader.SetRole(ctx, 1, s.drives[free[0]].ID, replica.Voter); err == nil || len(s.members()) != 6 {
+			t.Fatalf("adding a voter on a crashed host: %v; members: %+v", err, s.members())
+		}
+		err := leader.CancelMove(t.Context(), 1)
+		if err != nil || len(s.members()) != 5 || len(s.hostsWithRole(replica.Standby)) != 2 || len(s.hostsWithRole(replica.Voter)) != 3 {
+			t.Errorf("error %v; members: %+v", err, s.members())
+		}
+		s.close()
+	})
+}

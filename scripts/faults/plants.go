@@ -155,7 +155,7 @@ var plantedBugs = []plantedBug{
 		"o.reopenSlot <- struct{}{}\n\t\tfor ; reason != nil && ctx.Err() == nil; reason = o.checkSafeToClose(ctx, t) {\n\t\t\ttime.Sleep(readinessPollInterval)\n\t\t}\n\t\t<-o.reopenSlot\n\t}\n\trelease, err := o.acquireSlot(ctx)\n", simulationPkg, "TestClusterSurvives -shape 1x4 -faults full,restart"},
 	{"damaged metadata is set aside without proof", "node/drive/quarantine.go", "d.cfg.CheckDispensable(ctx, damage); err != nil", "d.cfg.CheckDispensable(ctx, damage); false", "./server", "TestDamagedDatabasesAreSetAsideOnlyWithProof"},
 	{"failed read counts as damage", "node/drive/damage.go", " || d.probeDisk() != nil", "", "./node/drive", "TestOnlyPersistentReadErrorIsDamage"},
-	{"replicas move off a drive that is being reopened", "cluster/replicaplan/missing.go", "return waited < reopenGracePeriod", "return false", simulationPkg, "TestClusterSurvives -shape 1x4 -faults drive"},
+	{"replicas move off a drive that is being reopened", "cluster/replicaplan/plan.go", "return waited >= reopenGracePeriod", "return true", simulationPkg, "TestClusterSurvives -shape 1x4 -faults drive"},
 	{"replica is rebuilt while its drive is being reopened", "meta/replica/query.go", " && !r.tablesCorrupt.Load()", "", simulationPkg, "TestClusterSurvives -shape 3x1 -faults tables -seeds 4"},
 	{"re-encoding deletes the old shards before the swap", "cluster/rebalance/reencode.go", "\tcancelRead()\n\tsrc.Close()\n",
 		"\tcancelRead()\n\tsrc.Close()\n\tr.cfg.Shards.Discard(ctx, job.from.Data.WithGeneration(job.from.Layout.Generation), job.from.Drives)\n", simulationPkg, "TestSchemeChangeOnCorruptingDisk"},
