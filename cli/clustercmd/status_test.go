@@ -103,6 +103,16 @@ func TestTableRowsMatchHeaders(t *testing.T) {
 	}
 }
 
+func TestStatusMarksALowerBound(t *testing.T) {
+	for _, lowerBound := range []bool{false, true} {
+		s := clitest.HealthyStatus()
+		s.Redundancy.LowerBound = lowerBound
+		if out := renderStatus(t, printHealthSummary, s); strings.Contains(out, "lower bound") != lowerBound {
+			t.Errorf("lower bound %v:\n%s", lowerBound, out)
+		}
+	}
+}
+
 func TestFormatTolerance(t *testing.T) {
 	for _, c := range []struct {
 		r, w int

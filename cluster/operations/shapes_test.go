@@ -110,6 +110,17 @@ func TestStatusReportsTheWeakestData(t *testing.T) {
 	}
 }
 
+func TestKnownDamageLowersTheTolerance(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 5, M: 3}, []int{2, 2, 2, 2})
+	w.assignReplicas(7)
+	w.countShapes()
+	w.putData(1, 5, drivesOf(2, 0, 1, 2, 3)...)
+	o := w.newReportingOperator(&fakeWorker{stats: repair.Stats{Queued: 1, MostDamaged: 2}})
+	if r := o.Status(t.Context()).Redundancy; !r.LowerBound || r.MayFail.Drives.Reads != 1 || r.MayFail.Nodes.Reads != 0 {
+		t.Errorf("%+v, nodes %+v", r, r.MayFail.Nodes)
+	}
+}
+
 func TestZoneToleranceFollowsTheData(t *testing.T) {
 	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 1}, []int{1, 1, 1, 1, 1, 1}, "x", "y", "z")
 	w.countShapes()
@@ -201,6 +212,19 @@ func TestDeadDriveThatHeldNothingIsNotDataLoss(t *testing.T) {
 	w.kill(driveID(0, 0))
 	_, err := o.RemoveDrive(t.Context(), driveID(0, 0).String(), true)
 	wantRejection(t, err, CodeWouldLoseData)
+}
+
+func TestForcedRemovalOfLiveDriveRespectsIncompleteData(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{8})
+	w.assignReplicas(5)
+	w.countShapes()
+	w.putData(1, 2, driveID(0, 0), driveID(0, 1), id.Drive{}, id.Drive{})
+	o := w.newReportingOperator(&fakeWorker{})
+	_, err := o.RemoveDrive(t.Context(), driveID(0, 1).String(), true)
+	wantRejection(t, err, CodeWouldLoseData)
+	if _, err := o.RemoveDrive(t.Context(), driveID(0, 7).String(), true); err != nil {
+		t.Errorf("a drive without shards of the data: %v", err)
+	}
 }
 
 // TestToleranceHoldsForArbitraryPlacements stores data on random drives, regardless of the placement
