@@ -88,7 +88,7 @@ func (s *groupScan) step(ctx context.Context) error {
 		s.surveyErr, pause = asFailure(s.survey(ctx, state)), 0
 	case s.next != idle && s.r.paused():
 		return jobs.ErrPaused
-	case s.next != idle && state.stable:
+	case s.next != idle && (state.stable || s.last.settled):
 		s.workErr, pause = asFailure(s.work(ctx)), 0
 	}
 	if !s.r.leads(s.group) {
@@ -130,7 +130,7 @@ func (s *groupScan) isSurveyDue(ctx context.Context, state *clusterState) bool {
 		return true
 	case !state.stable:
 		return false
-	case s.next != idle && !s.r.paused() && last.isLong(): // a cluster that keeps changing must not prevent all work
+	case s.next != idle && !s.r.paused() && (last.settled || last.isLong()): // a cluster that keeps changing must not prevent all work
 		return false
 	case last.stale || state.key != last.state.key || state.kicks != last.state.kicks:
 		return true

@@ -18,7 +18,9 @@ const longSurvey = 10 * time.Second
 // survey is the result of planning every record of a group.
 type survey struct {
 	state    *clusterState // at the start
-	stale    bool          // the cluster changed during the survey, or it covers only some records
+	settled  bool          // the cluster was stable when the survey became due
+	partial  bool          // the survey was resumed, so it covers only some records
+	stale    bool          // the survey is partial, or the cluster changed during it
 	finished time.Time
 	took     time.Duration
 
@@ -47,7 +49,7 @@ func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
 	if lost := fmt.Sprint(state.lost); s.position.Lost != lost {
 		s.position.Lost, s.position.Surveyed = lost, nil
 	}
-	v := &survey{state: state, stale: s.position.Surveyed != nil, counts: newCounts()}
+	v := &survey{state: state, settled: state.stable, partial: s.position.Surveyed != nil, counts: newCounts()}
 	s.next, s.retryAt = surveying, time.Time{}
 	if err := s.fillSurvey(ctx, v); err != nil {
 		if !isInterruption(err) {
@@ -55,7 +57,7 @@ func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
 		}
 		return fmt.Errorf("survey group %d: %w", s.group, err)
 	}
-	v.stale = v.stale || r.state.Load().key != state.key
+	v.stale = v.partial || r.state.Load().key != state.key
 	r.cfg.Repairs.SetUnplaceable(s.group, v.unplaceable)
 	if s.last = v; v.steps == 0 {
 		s.workErr = nil
@@ -64,7 +66,7 @@ func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
 	switch s.backOff(); {
 	case v.urgent > 0 && v.urgent < v.steps:
 		s.next = workingOnUrgent
-	case v.steps > 0 || v.stale && v.isLong():
+	case v.steps > 0 || v.partial:
 		s.next = workingOnAll
 	default:
 		s.next = idle

@@ -99,7 +99,7 @@ func (p *pass) run(ctx context.Context) error {
 // first runs for as long as the next survey will take.
 func (p *pass) checkScan() error {
 	state, last := p.r.state.Load(), p.last
-	outdated := last.stale || state.key.Topology != last.state.key.Topology || state.kicks != last.state.kicks
+	outdated := last.partial || state.key.Topology != last.state.key.Topology || state.kicks != last.state.kicks
 	switch {
 	case state.hasLostSince(last.state):
 		return errDriveLost
