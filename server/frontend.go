@@ -89,6 +89,11 @@ func (f *frontend) serveIAM(w http.ResponseWriter, r *http.Request, api http.Han
 func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	f.requests.Add(1)
 	defer f.requests.Done()
+	if f.operations.stopping.Load() {
+		// Make clients reconnect to another node during the shutdown delay. After the delay, idle
+		// connections are closed, and a request that is sent at that moment would be lost.
+		w.Header().Set("Connection", "close")
+	}
 	// Escape semicolons, because net/url would drop any parameter that contains one, although RFC
 	// 3986 does not treat them as separators. Clients and proxies may have unescaped the semicolons
 	// in a presigned URL.

@@ -108,3 +108,15 @@ func TestBrowserIsRedirectedToConsole(t *testing.T) {
 		}
 	}
 }
+
+func TestStoppingServerClosesConnectionsAfterResponses(t *testing.T) {
+	f := &frontend{operations: newTestOpsHandler()}
+	for _, want := range []string{"", "close"} {
+		w := httptest.NewRecorder()
+		f.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/bucket/key", nil))
+		if got := w.Header().Get("Connection"); got != want {
+			t.Errorf("got Connection %q, want %q", got, want)
+		}
+		f.operations.stopping.Store(true)
+	}
+}
