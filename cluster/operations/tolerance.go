@@ -174,10 +174,12 @@ func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDom
 	all := voters(g)
 	for i := range all {
 		d := cs.Drive(all[i].Drive)
-		if m := all[i]; !m.Ready() || d != nil && !cs.Alive(d.ID) {
-			// A newly elected leader has not received responses from its followers yet, and any leader
-			// may not have noticed that a drive is offline. Treat the group as available, but do not
-			// rely on such a member to tolerate a failure.
+		if d != nil && !cs.Alive(d.ID) {
+			continue // even if the leader has not noticed yet
+		}
+		if m := all[i]; !m.Ready() {
+			// A newly elected leader has not received responses from its followers yet. Treat the
+			// group as available, but do not assume that it can tolerate a failure.
 			if m.Uninformed = false; m.Ready() {
 				unheard++
 			}

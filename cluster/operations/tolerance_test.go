@@ -70,6 +70,16 @@ func TestLeaderlessGroupHasNoTolerance(t *testing.T) {
 	}
 }
 
+func TestOfflineVotersCountBeforeTheLeaderNotices(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 1, M: 2}, []int{1, 1, 1})
+	for n, want := range []int{0, -1} {
+		w.dead[driveID(n+1, 0)] = true // its replicas stay active
+		if got := computeTolerance(t, w, false); got.Drives.Reads != want {
+			t.Errorf("%d drives offline: %+v", n+1, got.Drives)
+		}
+	}
+}
+
 // TestFaultToleranceHoldsForAllFailureSets fails every set of drives, nodes and zones within the
 // reported tolerance of random clusters. All sampled data must keep k shards, and every group its
 // quorum.

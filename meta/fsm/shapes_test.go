@@ -113,7 +113,7 @@ func TestShapesMatchRecords(t *testing.T) {
 				locate(d)
 			}
 		}
-		if !g.count() && !g.count() {
+		if g.count(); !g.count() {
 			t.Fatal("not counted after one command for the totals and one for the shapes")
 		}
 		g.checkTotals()
