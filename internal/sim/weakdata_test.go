@@ -51,6 +51,12 @@ func (c *cluster) startScriptedFault() (end func()) {
 // addZones adds two zones and starts to re-encode the data slowly. Until that has finished, some
 // data is only in the first zone.
 func (c *cluster) addZones() {
+	const objects = 40 // re-encoding them takes longer than spreading the metadata replicas
+	for i := range objects {
+		if err := c.putObject(fmt.Sprint("first zone/", i), 200_000); err != nil {
+			c.t.Errorf("a write to the first zone: %v", err)
+		}
+	}
 	configure(c, (*operations.Operator).SetRebalanceRate, slowReencodeRate)
 	for _, zone := range []string{"b", "c"} {
 		n := c.addNodeIn(zone, 2)
@@ -103,7 +109,7 @@ func configure[V, R any](c *cluster, set func(*operations.Operator, context.Cont
 // A cluster in one zone gets two more zones and a new scheme.
 func TestToleranceWhileZonesAreAdded(t *testing.T) {
 	runScenario(t, 3, 1, func(c *cluster) {
-		c.storeObjects(40)
+		c.formCluster()
 		stopAudit := c.startAudit()
 		defer stopAudit()
 		c.addZones()
