@@ -93,7 +93,7 @@ func (t *task) step(ctx context.Context) error {
 }
 
 func (t *task) apply(ctx context.Context, needs release.Level, cmd *metapb.Command) (*metapb.Result, error) {
-	cmd.NowMs, cmd.Needs = time.Now().UnixMilli(), uint32(needs)
+	cmd.Needs = uint32(needs)
 	return t.metadata.Apply(ctx, t.group, cmd)
 }
 

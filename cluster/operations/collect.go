@@ -57,7 +57,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	data := o.findDataProblems(p, reports, &s)
 	s.dataProblems = data.Linked().Texts(func(health.Problem) bool { return true })
 	s.setProblems(slices.Concat(data, unused, o.findOtherProblems(p, reports, &s), <-checked))
-	s.reportUnreadableData() // last, because such data has its own problems and must not be blamed on missing drives
+	s.reportUnreadableData(p.data) // last, because such data has its own problems and must not be blamed on missing drives
 	return s
 }
 

@@ -89,7 +89,10 @@ type storedData struct {
 	// unbounded is set if some data may be weaker than the shapes, so that no failure is safe.
 	unbounded bool
 	crowded   bool // rebalancing has found data that depends on one node
-	damage    damage
+	// lost is set if some data has drives for fewer than k shards. The shapes omit such data, because
+	// no drive can bring it back, and it must not block removals and upgrades.
+	lost   bool
+	damage damage
 }
 
 // inspectData combines cs.usage, which must have been queried, with the reports of the nodes.
@@ -100,6 +103,9 @@ func (cs *clusterState) inspectData(reports []nodeReport) *storedData {
 		settled = settled && (reports[i].Idle || !reports[i].Works)
 	}
 	if data.shapes, data.exact, data.unbounded = cs.countedShapes(); data.exact {
+		isLost := func(s dataShape) bool { return s.missing > s.scheme.M }
+		data.lost = slices.ContainsFunc(data.shapes, isLost)
+		data.shapes = slices.DeleteFunc(data.shapes, isLost)
 		return data
 	}
 	// If the scheme has never been changed, all data has as much parity as the cluster's scheme.

@@ -172,8 +172,21 @@ func TestLostObjectDoesNotBlockAnUpgrade(t *testing.T) {
 	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
 	w.countShapes()
 	w.putData(1, 2, drivesOf(1, 0, 1, 2, 3)...)
-	if u := w.newReportingOperator(&fakeWorker{stats: repair.Stats{Lost: 1}}).UpgradeStatus(t.Context()); !u.MayStop {
-		t.Errorf("%+v", u)
+	w.putData(2, 2, driveID(0, 0), driveID(1, 0), id.Drive{}, id.Drive{})
+	data, drive := id.Data{0, 0, 0, 2, 9, 15: 2}, driveID(1, 0)
+	abandon := &metapb.SwapDrives{DataId: data[:], Swaps: []*metapb.Swap{{Index: 1, From: drive[:]}}}
+	if _, err := w.store.Apply(t.Context(), 2, &metapb.Command{Op: &metapb.Command_SwapDrives{SwapDrives: abandon}}); err != nil {
+		t.Fatal(err)
+	}
+	for lost := range int64(2) { // before and after repair has seen the record
+		o := w.newReportingOperator(&fakeWorker{stats: repair.Stats{Lost: lost}})
+		if u := o.UpgradeStatus(t.Context()); !u.MayStop {
+			t.Errorf("%+v", u)
+		}
+		s := o.Status(t.Context())
+		if s.Redundancy.MayFail.Drives.Reads != -1 || strings.Contains(strings.Join(s.Trouble, "\n"), "too many drives") {
+			t.Errorf("%+v, %q", s.Redundancy, s.Trouble)
+		}
 	}
 }
 

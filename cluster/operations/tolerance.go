@@ -215,12 +215,12 @@ func worstCaseFailures(domainSizes map[string]int, spare int) (n int) {
 	return n
 }
 
-// reportUnreadableData lowers the read tolerance if repair or a scrub has found data that is
-// unreadable, or whose bad shards it cannot identify.
-func (s *Status) reportUnreadableData() {
+// reportUnreadableData lowers the read tolerance if some data is known to be unreadable, or has bad
+// shards that cannot be identified.
+func (s *Status) reportUnreadableData(data *storedData) {
 	may, limit := &s.Redundancy.MayFail, math.MaxInt
 	switch {
-	case s.Repair.LostData+s.Repair.UnavailableData+s.Scrub.DamagedObjects > 0:
+	case data.lost || s.Repair.LostData+s.Repair.UnavailableData+s.Scrub.DamagedObjects > 0:
 		limit = -1
 	case s.Repair.DisputedData+s.Scrub.Undecided > 0:
 		limit = 0
