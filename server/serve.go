@@ -407,7 +407,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 		operator.FinishDueUpgrade(ctx)
 		runJobs := func(ctx context.Context) {
 			s.jobs.Run(ctx, growthRecorder.Job(), s.backups.Job(), imports.Job(), replication.Job(),
-				datacount.Job(c.meta, s.directory, c.storage.host))
+				datacount.Job(c.meta, s.directory, c.storage.host, time.Now))
 		}
 		loops = append(loops, runJobs, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
 	}

@@ -34,11 +34,11 @@ type Leadership interface {
 }
 
 // Job returns the job that keeps the counts of the object groups complete.
-func Job(m shardmove.Metadata, layout shardmove.Layout, leadership Leadership) jobs.Job {
+func Job(m shardmove.Metadata, layout shardmove.Layout, leadership Leadership, now func() time.Time) jobs.Job {
 	return jobs.Job{
 		Name: "count", Unit: "step", Scope: jobs.ObjectGroups, Interval: pollInterval, Concurrency: concurrency,
 		Start: func(group uint32) jobs.Task {
-			t := &task{metadata: m, layout: layout, leadership: leadership, group: group}
+			t := &task{metadata: m, layout: layout, leadership: leadership, now: now, group: group}
 			return jobs.Task{Step: t.step}
 		},
 	}
@@ -49,6 +49,7 @@ type task struct {
 	metadata   shardmove.Metadata
 	layout     shardmove.Layout
 	leadership Leadership
+	now        func() time.Time
 	group      uint32
 	complete   epoch // when the counts were last found to be complete
 }
@@ -93,7 +94,7 @@ func (t *task) step(ctx context.Context) error {
 }
 
 func (t *task) apply(ctx context.Context, needs release.Level, cmd *metapb.Command) (*metapb.Result, error) {
-	cmd.Needs = uint32(needs)
+	cmd.NowMs, cmd.Needs = t.now().UnixMilli(), uint32(needs)
 	return t.metadata.Apply(ctx, t.group, cmd)
 }
 

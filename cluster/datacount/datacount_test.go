@@ -3,6 +3,7 @@ package datacount
 import (
 	"context"
 	"testing"
+	"time"
 
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
@@ -45,7 +46,7 @@ func TestJobFollowsLevelAndLayout(t *testing.T) {
 	if _, err := f.Apply(t.Context(), 1, &metapb.Command{Bucket: name, Key: "k", Op: &metapb.Command_PutVersion{PutVersion: put}}); err != nil {
 		t.Fatal(err)
 	}
-	step := Job(countingMetadata{f}, f, f).Start(1).Step
+	step := Job(countingMetadata{f}, f, f, time.Now).Start(1).Step
 	for _, c := range []struct {
 		name              string
 		change            func()

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/cluster"
 	"holdfast/cluster/datacount"
@@ -36,7 +37,7 @@ func (c *fakeCluster) countShapes() {
 		c.mustApply(&metapb.Command{Op: &metapb.Command_SetLevel{SetLevel: &metapb.SetLevel{IfLevel: uint32(level), Level: uint32(release.Shapes)}}})
 	}
 	for group := uint32(1); group <= objectGroups; group++ {
-		task := datacount.Job(c, c, c).Start(group)
+		task := datacount.Job(c, c, c, time.Now).Start(group)
 		for range 2 { // for the totals and the shapes
 			if err := task.Step(c.t.Context()); err != nil {
 				c.t.Fatal(err)
