@@ -101,8 +101,8 @@ func (cs *clusterState) checkRemainingDrives(leaving map[id.Drive]bool, forced b
 			cs.View.Scheme, n, before, after, pluralize(n-after, "drive"))
 	}
 	// The number of voters adapts to the remaining drives if the cluster has metadata drives. It
-	// also adapts after a scheme change, but a group cannot remove a voter while any of its voters
-	// is unavailable.
+	// also adapts after a scheme change. An unavailable voter must be dropped by its group first,
+	// because that step needs a quorum.
 	adapts := slices.ContainsFunc(cs.View.Drives, func(d cluster.DriveView) bool { return d.Metadata }) ||
 		cs.UsesRoles() && !forced && !slices.ContainsFunc(cs.filterDrives(isInUse), func(d *cluster.DriveView) bool { return leaving[d.ID] && !cs.Alive(d.ID) })
 	if n := cs.maxVoters(); after < n && !adapts {

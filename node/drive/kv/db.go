@@ -63,7 +63,7 @@ type DB struct {
 	realDir string      // its absolute path without symbolic links
 	failure atomic.Pointer[error]
 
-	refreshing sync.Mutex
+	refreshing sleepLock
 	mu         sync.Mutex
 	tables     map[uint64]*tableHandle // handles of the current table set, keyed by table ID
 	current    *tableSet

@@ -48,7 +48,7 @@ func Open(ctx context.Context, cfg Config) (*DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &DB{cfg: cfg, dirInfo: info, realDir: realDir, ballast: cfg.Compactions.ballast, current: &tableSet{refs: 1}}
+	d := &DB{refreshing: make(sleepLock, 1), cfg: cfg, dirInfo: info, realDir: realDir, ballast: cfg.Compactions.ballast, current: &tableSet{refs: 1}}
 	d.stop, d.stopped = make(chan struct{}), make(chan struct{})
 	d.lowSpace, d.committing = make(chan struct{}, 1), make(chan struct{}, 1)
 	d.written.Store(true)
