@@ -203,7 +203,7 @@ func (s *server) repairStats() telemetry.Repair {
 	st := c.repair.Stats()
 	intact := st.Undecided+st.Objects.Damaged+st.Lost == 0 && len(c.storage.corruptDrives()) == 0
 	return telemetry.Repair{
-		FullRedundancy: intact && c.repair.Idle() && !s.hasLostShards(c.storage) && s.allDrivesUp() && s.allGroupsRedundant(c),
+		FullRedundancy: intact && c.repair.Idle() && !s.hasLostShards(c.storage) && allDrivesUp(s.directory.View().Drives) && s.allGroupsRedundant(c),
 		Queued:         st.Queued, RebuiltShards: st.Rebuilt, FailedRebuilds: st.Failed,
 		ScrubbedShards: st.Verified, DamagedShards: st.Damaged, Scrubs: st.Scrubs, LastScrub: st.LastScrub, GarbageData: st.Garbage,
 		ReclaimedData: st.Reclaimed, OrphanShards: st.Orphans, WrongShards: st.Inconsistent, LostData: st.Lost, UndecidedData: st.Undecided, DamagedObjects: st.Objects.Damaged,
@@ -211,10 +211,13 @@ func (s *server) repairStats() telemetry.Repair {
 }
 
 // allDrivesUp reports whether all drives are up. Redundancy is reduced while a drive is down,
-// because its data is not rebuilt as long as the drive may come back online.
-func (s *server) allDrivesUp() bool {
-	drives := s.directory.View().Drives
-	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool { return cluster.EffectiveDriveState(&d, false) == cluster.DriveDown })
+// because its data is not rebuilt as long as the drive may come back online. A lost drive is retired
+// once its data has been rebuilt.
+func allDrivesUp(drives []cluster.DriveView) bool {
+	return !slices.ContainsFunc(drives, func(d cluster.DriveView) bool {
+		state := cluster.EffectiveDriveState(&d, false)
+		return state == cluster.DriveDown || state == cluster.DriveLost
+	})
 }
 
 // allGroupsRedundant reports whether every group has a leader and all voters are available, as far

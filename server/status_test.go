@@ -3,8 +3,10 @@ package server
 import (
 	"testing"
 
+	"holdfast/cluster"
 	"holdfast/internal/id"
 	"holdfast/meta/replica"
+	"holdfast/proto/metapb"
 )
 
 // Followers must report that a leader exists. Otherwise the no-leader alert would fire whenever the
@@ -20,6 +22,14 @@ func TestFollowersReportTheirLeader(t *testing.T) {
 	} {
 		if toGroupStats(&c.g).Leader != c.leader {
 			t.Errorf("a node that %s reports %t", name, !c.leader)
+		}
+	}
+}
+
+func TestLostDriveReducesRedundancyUntilItIsRetired(t *testing.T) {
+	for state, want := range map[metapb.Drive_State]bool{metapb.Drive_ACTIVE: false, metapb.Drive_GONE: false, metapb.Drive_RETIRED: true} {
+		if got := allDrivesUp([]cluster.DriveView{{Alive: true}, {State: state}}); got != want {
+			t.Errorf("offline drive in state %s: allDrivesUp = %t, want %t", state, got, want)
 		}
 	}
 }

@@ -52,7 +52,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		return learner || !g.Stable()
 	})
 	s.repaired = redundant && !s.movingReplica
-	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0
+	s.Redundancy.Full = redundant && s.Scrub.Undecided+s.Scrub.DamagedObjects+s.Repair.LostData == 0 && !p.data.lacksShards()
 	s.Repair.FullRedundancy = s.Redundancy.Full
 	data := o.findDataProblems(p, reports, &s)
 	s.dataProblems = data.Linked().Texts(func(health.Problem) bool { return true })

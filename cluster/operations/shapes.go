@@ -95,6 +95,11 @@ type storedData struct {
 	damage damage
 }
 
+// lacksShards reports whether some data is known to have a shard without a drive.
+func (d *storedData) lacksShards() bool {
+	return d.exact && slices.ContainsFunc(d.shapes, func(s dataShape) bool { return s.missing > 0 })
+}
+
 // inspectData combines cs.usage, which must have been queried, with the reports of the nodes.
 func (cs *clusterState) inspectData(reports []nodeReport) *storedData {
 	data, settled := &storedData{damage: damage{drives: map[id.Drive]bool{}}}, true

@@ -280,3 +280,14 @@ func TestToleranceHoldsForArbitraryPlacements(t *testing.T) {
 		}
 	}
 }
+
+// The group's leader has not noticed the queued repair yet.
+func TestRedundancyIsNotFullWhileShardHasNoDrive(t *testing.T) {
+	w := newFakeCluster(t, erasure.Scheme{K: 5, M: 3}, []int{2, 2, 2, 2})
+	w.assignReplicas(7)
+	w.countShapes()
+	w.putData(1, 5, append(drivesOf(2, 0, 1, 2), id.Drive{}, id.Drive{})...)
+	if r := w.newReportingOperator(&fakeWorker{}).Status(t.Context()).Redundancy; r.Full {
+		t.Errorf("%+v", r)
+	}
+}

@@ -128,6 +128,8 @@ func (s *groupScan) isSurveyDue(ctx context.Context, state *clusterState) bool {
 		return state.stable || len(state.lost) > 0
 	case state.hasLostSince(last.state):
 		return true
+	case s.next != idle && s.mustLookForLostShards():
+		return true
 	case !state.stable:
 		return false
 	case s.next != idle && !s.r.paused() && (last.settled || last.isLong()): // a cluster that keeps changing must not prevent all work
@@ -142,6 +144,14 @@ func (s *groupScan) isSurveyDue(ctx context.Context, state *clusterState) bool {
 		return true
 	}
 	return now.Sub(last.finished) >= surveyInterval || (last.pending == 0 || !now.Before(s.retryAt)) && s.hasPendingChanged(ctx)
+}
+
+// mustLookForLostShards reports whether a survey must interrupt other work, which can be slow or paused.
+// A late write can store a shard on a lost drive, and a blocked rebuild can become possible.
+func (s *groupScan) mustLookForLostShards() bool {
+	last := s.last
+	return len(last.state.lost) > 0 && s.r.cfg.Now().Sub(last.finished) >= max(maxRetryInterval, restFactor*last.took) &&
+		!s.r.cfg.Repairs.IsBusy(s.group)
 }
 
 // hasPendingChanged reports whether the group's totals show a different amount of data to re-encode than

@@ -160,3 +160,29 @@ func TestDataWithoutSpareDriveIsNotScannedRepeatedly(t *testing.T) {
 		}
 	})
 }
+
+func TestLateReferenceIsQueuedWhileWorkIsPending(t *testing.T) {
+	for name, s := range map[string]*metapb.Settings{"paused": {FullWidth: true, RebalancePaused: true}, "slow": {FullWidth: true, RebalanceBytesPerSecond: 1000}} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := newTestEnv(t, scheme42, 6, 2)
+				lost := w.driveIDs()[0]
+				w.loseDrives(lost)
+				w.putObjects(90, 100_000)
+				w.setScheme(scheme63)
+				w.layout.update(func(v *cluster.View) { v.Settings = s })
+				cfg := w.config()
+				cfg.Members = noMembers
+				_, stop := w.start(cfg)
+				defer stop()
+				time.Sleep(time.Minute)
+				refs := w.refs()
+				must(t, shardmove.Swap(t.Context(), w.meta, 1, refs[len(refs)-1], []shardmove.Move{{Index: 0, To: lost}}))
+				time.Sleep(time.Hour)
+				if n := w.repairs.countQueued(); n != 1 {
+					t.Errorf("%d data IDs are queued, want 1; %d on the lost drive, %d pending", n, w.countDataOn(lost), w.countPending())
+				}
+			})
+		})
+	}
+}

@@ -123,9 +123,9 @@ func (v *survey) add(drives *shardmove.DriveSet, ref fanout.Ref, step *planner.S
 	switch {
 	case step.Action == planner.Nothing:
 		return false
-	case step.Action == planner.Rebuild: // a shard without a drive was queued by the command that stored its record
+	case step.Action == planner.Rebuild:
 		v.unfinished++
-		return slices.ContainsFunc(ref.Drives, func(d id.Drive) bool { return isLost(d) || slices.Contains(v.state.lost, d) })
+		return true
 	case isWork(step), step.Reason == planner.Reclaiming:
 		if v.unfinished, v.steps = v.unfinished+1, v.steps+1; step.Urgent {
 			v.urgent++

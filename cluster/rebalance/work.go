@@ -103,7 +103,7 @@ func (p *pass) checkScan() error {
 	switch {
 	case state.hasLostSince(last.state):
 		return errDriveLost
-	case outdated && (!last.isLong() || p.r.cfg.Now().Sub(p.began) >= last.took):
+	case outdated && (!last.isLong() || p.r.cfg.Now().Sub(p.began) >= last.took), p.mustLookForLostShards():
 		return errLayoutChanged
 	}
 	return p.checkSteps()

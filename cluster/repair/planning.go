@@ -53,12 +53,26 @@ func (r *Repairer) Queue(ctx context.Context, group uint32, ids [][]byte) error 
 	return nil
 }
 
-// isObsolete reports whether data was queued only because it lacked a drive, and no longer does. Its
-// shards need not be read. Entries for damaged shards have a mark.
+// isUnmarked reports whether data is known to be queued only because it lacked a drive.
+func (r *Repairer) isUnmarked(rec *metapb.DataRecord) bool {
+	return rec.Mark == 0 && r.driveSet().View.Level >= release.UnmarkedRepairs
+}
+
+// isUncheckedReport reports whether data has been reported as damaged since its shards were last checked.
+func (r *Repairer) isUncheckedReport(rec *metapb.DataRecord) bool {
+	if rec.Mark == 0 || r.driveSet().View.Level < release.UnmarkedRepairs {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.queueLocked(groupOfRecord(rec)).postponed[string(rec.DataId)].mark != rec.Mark
+}
+
+// isObsolete reports whether an unmarked entry has all its drives again, so that its shards need not be
+// read.
 func (r *Repairer) isObsolete(rec *metapb.DataRecord) bool {
 	ref, err := shardmove.RefFromRecord(rec)
-	return err == nil && rec.Mark == 0 && r.driveSet().View.Level >= release.UnmarkedRepairs &&
-		len(r.missingShards(ref)) == 0 && !slices.ContainsFunc(ref.Drives, r.isLost)
+	return err == nil && r.isUnmarked(rec) && len(r.missingShards(ref)) == 0 && !slices.ContainsFunc(ref.Drives, r.isLost)
 }
 
 // SetUnplaceable records how many data IDs of a group are on lost drives but not queued, because no

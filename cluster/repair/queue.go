@@ -25,6 +25,7 @@ type queueState struct {
 	notBefore   time.Time // earliest start of the next round
 	survey      survey
 	resurvey    bool  // data has been added since the last survey began
+	reports     bool  // the last survey found a damage report that had not been checked
 	unplaceable int64 // see SetUnplaceable
 	// urgency is the lowest urgency that this pass repairs (see urgencyOf). It is 0 in a full pass.
 	// nextUrgent is the highest urgency among the data that this pass has deferred.

@@ -152,7 +152,7 @@ type Stats struct {
 	Lost          int64        // data IDs with too few shards left; unlike Queued, this includes abandoned data
 	Unavailable   int64        // queued data IDs that are unreadable until an offline drive returns
 	Disputed      int64        // queued data IDs whose shards are inconsistent
-	MostDamaged   int          // most corrupt shards found in any data that is not repaired yet; excludes those without a drive
+	MostDamaged   int          // most corrupt shards found or reported in any data that is not repaired yet; excludes those without a drive
 	Garbage       int64        // data IDs on the garbage lists at the last poll
 	Rebuilt       int64        // shards rebuilt
 	Failed        int64        // failed repair attempts, which are retried later
@@ -307,6 +307,9 @@ func (r *Repairer) Stats() Stats {
 			s.MostDamaged = max(s.MostDamaged, p.damaged)
 		}
 		s.MostDamaged = max(s.MostDamaged, q.overflow.damaged, q.prevOverflow.damaged)
+		if q.reports && q.length.count > 0 {
+			s.MostDamaged = max(s.MostDamaged, 1)
+		}
 		s.Unavailable += q.countPostponed(errDataUnavailable)
 		s.Disputed += q.countPostponed(erasure.ErrInconsistentShards)
 	}

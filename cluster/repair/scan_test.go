@@ -2,8 +2,11 @@ package repair
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -13,6 +16,7 @@ import (
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
+	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
 	"holdfast/internal/testsupport/nodetest"
@@ -161,4 +165,60 @@ func TestNodeIsNotRebuiltUntilItsShardsFit(t *testing.T) {
 	if w.advanceMonitor(w.repair, time.Minute); w.driveState(dead) != metapb.Drive_GONE {
 		t.Error("the rebuild has not started although it fits")
 	}
+}
+
+// Drive 0 is lost, drive 5 is offline, and drive 1 has silently corrupt shards.
+func TestUnverifiedRebuildIsCheckedWhenTheDriveReturns(t *testing.T) {
+	for _, level := range []release.Level{release.UnmarkedRepairs - 1, release.UnmarkedRepairs} {
+		t.Run(fmt.Sprint("level", level), func(t *testing.T) {
+			w := newTestEnv(t, 6)
+			w.layout.view.Level = level
+			w.layout.view.Settings = &metapb.Settings{RepairAfterMs: int64(24 * time.Hour / time.Millisecond)}
+			w.addDrive()
+			w.corruptSilently(1)
+			w.drives[0].SetOffline(true)
+			w.layout.updateDrive(w.drives[0].Status().ID, setOffline)
+			w.layout.updateDrive(w.drives[0].Status().ID, setGone)
+			away := w.drives[5]
+			away.SetOffline(true)
+			w.layout.updateDrive(away.Status().ID, setOffline)
+			w.scan()
+			for range 4 {
+				w.repair.runIteration(t.Context())
+				w.advanceMonitor(w.repair, 10*time.Minute)
+			}
+			away.SetOffline(false)
+			w.layout.updateDrive(away.Status().ID, setOnline)
+			for range 2 {
+				w.clock.advance(maxBackoff)
+				w.repair.runIteration(t.Context())
+			}
+			if st := w.repair.Stats(); st.Rebuilt == 0 || st.Disputed == 0 {
+				t.Errorf("two of six shards are wrong, but idle=%v, %+v", w.repair.Idle(), st)
+			}
+		})
+	}
+}
+
+// The report waits behind a rebuild that the rate limit slows down.
+func TestReportedDamageCountsBeforeItIsChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, 7)
+		w.layout.view.Level, w.layout.view.Settings = release.UnmarkedRepairs, &metapb.Settings{RepairBytesPerSecond: 1000}
+		w.repair.cfg.Now = time.Now
+		w.putSmallObjects(200)
+		time.Sleep(time.Second)
+		w.put("last", make([]byte, 20_000))
+		w.loseDrive(w.drives[0])
+		w.scan()
+		go w.repair.workLoop(t.Context())
+		if time.Sleep(time.Minute); w.repair.Stats().MostDamaged != 0 {
+			t.Fatalf("stats = %+v before any report", w.repair.Stats())
+		}
+		last := slices.MaxFunc(w.refs(), func(a, b fanout.Ref) int { return id.CompareWriteOrder(a.Data, b.Data) }).Data
+		must(t, w.repair.coordinator().QueueRepair(t.Context(), last.Group(), [][]byte{last[:]}))
+		if time.Sleep(2 * time.Minute); w.repair.Stats().MostDamaged != 1 {
+			t.Errorf("stats = %+v after the report", w.repair.Stats())
+		}
+	})
 }

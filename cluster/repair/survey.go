@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"slices"
+	"time"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/proto/metapb"
@@ -65,15 +66,27 @@ type survey struct {
 	running  bool
 	after    []byte  // last data ID counted
 	counted  backlog // work up to after that is still queued
+	reports  bool    // an unchecked damage report has been found
+	// periodic is set if the survey must not restart the pass, or urgent data that keeps failing would
+	// block the rest.
+	periodic bool
+	began    time.Time
 }
+
+// resurveyInterval is how often a queue is surveyed during a long pass, to notice new damage reports.
+const resurveyInterval = time.Minute
 
 // advanceSurvey continues the survey of a group's queue. If it finds data that is more urgent than
 // the current pass, it starts a new pass for that data. c is the cursor of the current pass.
 func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 	r.mu.Lock()
 	q := r.queueLocked(c.group)
-	if !q.survey.running && (q.resurvey || !q.survey.upToDate) {
-		q.survey, q.resurvey = survey{upToDate: true, running: true}, false
+	switch now := r.cfg.Now(); {
+	case q.survey.running && !q.survey.periodic:
+	case q.resurvey || !q.survey.upToDate:
+		q.survey, q.resurvey = survey{upToDate: true, running: true, began: now}, false
+	case !q.survey.running && now.Sub(q.survey.began) >= resurveyInterval:
+		q.survey = survey{upToDate: true, running: true, began: now, periodic: true}
 	}
 	s, urgency := q.survey, q.urgency
 	r.mu.Unlock()
@@ -88,7 +101,7 @@ func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 		if ref, err := shardmove.RefFromRecord(rec); err == nil && isAbandoned(ref) {
 			continue
 		}
-		s.counted = s.counted.plus(r.backlogOf(rec))
+		s.counted, s.reports = s.counted.plus(r.backlogOf(rec)), s.reports || r.isUncheckedReport(rec)
 		if u := r.urgencyOf(rec); u > urgency && !r.isPostponed(rec) && r.countUnplaceable(rec) == 0 {
 			urgency = u
 		}
@@ -99,7 +112,8 @@ func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 	if q.survey = s; !s.running || s.counted.count > q.length.count {
 		q.length = s.counted
 	}
-	if urgency > q.urgency {
+	q.reports = s.reports || s.running && q.reports
+	if urgency > q.urgency && !s.periodic {
 		q.startPass(urgency)
 	}
 	return c.err

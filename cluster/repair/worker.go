@@ -11,7 +11,6 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
@@ -102,7 +101,7 @@ func (r *Repairer) report(data id.Data) {
 // whether the data is now intact.
 func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, o outcome, err error) bool {
 	// Mark the entry of damaged data, or it would be dropped once the data has all its drives.
-	if (o.damaged > 0 && !o.intact || errors.Is(err, erasure.ErrInconsistentShards)) && rec.Mark == 0 && r.driveSet().View.Level >= release.UnmarkedRepairs {
+	if (o.damaged > 0 && !o.intact || errors.Is(err, erasure.ErrInconsistentShards)) && r.isUnmarked(rec) {
 		r.report(dataIDOf(rec))
 	}
 	switch {
@@ -256,6 +255,11 @@ func (r *Repairer) rebuildBadShards(ctx context.Context, rec *metapb.DataRecord,
 	}
 	if found.tooFewToCompare && len(found.unreachable) > 0 {
 		r.recordUnverifiedRebuild(ref.Data, found.unreachable)
+		if r.isUnmarked(rec) { // the entry must stay until the offline shards have been compared
+			if err := r.coordinator().QueueRepair(ctx, ref.Data.Group(), [][]byte{rec.DataId}); err != nil {
+				return nil, err
+			}
+		}
 	}
 	if err := r.swapInRebuiltShards(ctx, ref, missing, to); err != nil {
 		return nil, err
