@@ -41,10 +41,10 @@ func (cs *clusterState) addDriveProblem(l *health.List, d *cluster.DriveView, re
 		l.Add(health.DriveOffline, subject, cmp.Or(cs.advice[d.ID], diskAdvice), "%s is offline: %s", name, d.Status.Reason)
 	case !d.Alive:
 		remedy := fmt.Sprintf("If it is not back within %s, its data will be rebuilt on other drives", formatDuration(repairDelay))
-		if !cs.CanRebuild(d.ID) {
-			remedy = fmt.Sprintf("Bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", cs.View.Scheme)
-		} else if cs.lacksRebuildSpace(d) {
+		if cs.lacksRebuildSpace(d) {
 			remedy = "Bring its node back or add drives, because the other drives have too little space to rebuild its data"
+		} else if !cs.CanRebuild(d.ID) {
+			remedy = fmt.Sprintf("Bring it back or replace it, because too few other drives are left to rebuild its data with scheme %s", cs.View.Scheme)
 		}
 		l.Add(health.DriveUnreachable, subject, remedy, "%s is unreachable since %s UTC%s", name, d.Since.UTC().Format(time.DateTime), formatReason(d.Status.Reason))
 	case d.Status.ReadOnly && d.Metadata:
@@ -59,7 +59,11 @@ func (cs *clusterState) addDriveProblem(l *health.List, d *cluster.DriveView, re
 // lacksRebuildSpace reports whether only a lack of space keeps d from being rebuilt with the rest of its
 // node.
 func (cs *clusterState) lacksRebuildSpace(d *cluster.DriveView) bool {
-	return !d.Metadata && isInUse(d) && cs.IsNodeDown(d.ID) && cs.CanRebuild(d.ID) && cs.RebuildShortfall(cs.usage) > 0
+	if d.Metadata || !isInUse(d) || !cs.IsNodeDown(d.ID) {
+		return false
+	}
+	online := cs.filterDrives(func(d *cluster.DriveView) bool { return isDataDrive(d) && cs.Alive(d.ID) })
+	return len(online) >= cs.View.Scheme.Shards() && cs.RebuildShortfall(cs.usage) > 0
 }
 
 // addRebuildProblem adds a problem if the shards of the nodes that are down do not fit on the other drives.

@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster/jobs"
 	"holdfast/internal/health"
 	"holdfast/internal/release"
+	"holdfast/meta/replica"
 )
 
 // wholeCluster returns the subject of a problem that concerns no single node, drive or job.
@@ -127,7 +128,8 @@ func (s *Status) addJobProblems(l *health.List) {
 	if c := s.Schemes; c != nil && c.Failed > 0 {
 		l.Add(health.ReencodeFailing, wholeCluster(), "Fix the cause; they are retried automatically", "%d objects or parts could not be re-encoded: %s", c.Failed, c.LastError)
 	}
-	if c := s.Schemes; c != nil && c.NoSpace > 0 {
+	// While data is moving, a node may be waiting for space that another node is about to free.
+	if c := s.Schemes; c != nil && c.NoSpace > 0 && c.BytesPerSecond+s.Rebalance.BytesPerSecond == 0 {
 		l.Add(health.ReencodeBlocked, wholeCluster(), "Delete objects or add drives",
 			"%d objects or parts cannot get scheme %s, because too few drives have free space", c.NoSpace, s.Scheme)
 	} else if c != nil && c.TooFewDrives > 0 {
@@ -144,6 +146,9 @@ func (o *Operator) addUpgradeProblem(l *health.List, cs *clusterState, nodes *To
 	step, narrows := o.upgradeState(cs.View).Step, cs.View.Level >= release.SchemeChanges
 	upgrading := step == StepReplace || step == StepFinish && !narrows
 	if !upgrading || nodes == nil || nodes.Writes != 0 || slices.ContainsFunc(cs.activeStorageNodes(), isDown) {
+		return
+	}
+	if slices.ContainsFunc(cs.groups, func(g replica.GroupStatus) bool { return !g.Stable() }) { // a node has just restarted
 		return
 	}
 	remedy := "Restart the nodes when clients can wait"

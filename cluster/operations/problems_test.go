@@ -129,6 +129,7 @@ func faultsByCode() map[health.Code]fault {
 			v.allowSchemeChanges()
 			v.putSizedObjectOn(10 << 20)
 			v.kill(driveID(2, 0), driveID(2, 1))
+			v.shards = 0
 		},
 		health.ReencodeBlocked: func(v *rpcCluster) {
 			v.workers[1].progress.Reencode = rebalance.ReencodeProgress{Waiting: 1, NoSpace: 1}

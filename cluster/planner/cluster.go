@@ -34,7 +34,7 @@ type Drive struct {
 	Free int64
 	// Margin is the part of Free that is left to clients and rebuilds.
 	Margin int64
-	// Freeing is the size of the replaced shards that will soon be deleted.
+	// Freeing is the space that is expected to be added to Free soon, mainly by deleting replaced shards.
 	Freeing int64
 }
 
@@ -44,7 +44,7 @@ func (d *Drive) room() int64 { return d.Free - d.Margin }
 func (d *Drive) isTarget() bool { return d.State == Staying && d.Online && d.Weight > 0 }
 
 // Cluster is a snapshot of the drives and the scheme policy. It is safe for concurrent use, except
-// for Account.
+// for Adjust.
 type Cluster struct {
 	policy erasure.Policy
 	drives []Drive
@@ -125,14 +125,10 @@ func (s *Step) Space(ref fanout.Ref) (written, freed map[id.Drive]int64) {
 	return written, freed
 }
 
-// Account updates the snapshot with the space that a step has begun to use and to free.
-func (c *Cluster) Account(written, freed map[id.Drive]int64) {
-	for d, n := range written {
-		c.drive(d).Free -= n
-	}
-	for d, n := range freed {
-		c.drive(d).Freeing += n
-	}
+// Adjust adds to the Free and Freeing fields of a drive.
+func (c *Cluster) Adjust(name id.Drive, free, freeing int64) {
+	d := c.drive(name)
+	d.Free, d.Freeing = d.Free+free, d.Freeing+freeing
 }
 
 func withDrive(drives []id.Drive, i int, d id.Drive) []id.Drive {

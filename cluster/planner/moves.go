@@ -106,14 +106,15 @@ func (p *plan) rebuildTargets(bad []int) (moves []Assignment) {
 
 // bestMove returns the best move of a shard from a drive that matches from to one that matches to. It
 // fails unless the excess of the result is at most maxExcess.
-func (p *plan) bestMove(from, to func(*Drive) bool, maxExcess int, urgent bool) (Step, bool) {
+func (p *plan) bestMove(from func(*Drive) bool, to func(source, d *Drive) bool, maxExcess int, urgent bool) (Step, bool) {
 	var best target
 	var index int
 	for i, name := range p.ref.Drives {
-		if d := p.drive(name); d.State == Lost || !from(d) {
+		source := p.drive(name)
+		if source.State == Lost || !from(source) {
 			continue
 		}
-		t := p.bestTarget(p.ref.Drives, i, p.floor, func(d *Drive) bool { return p.hasRoom(d) && to(d) })
+		t := p.bestTarget(p.ref.Drives, i, p.floor, func(d *Drive) bool { return p.hasRoom(d) && to(source, d) })
 		t.cost[2] += oneIf(slices.Contains(p.wanted, name)) // the shard would have to move back
 		if t.excess <= maxExcess && t.beats(best) {
 			best, index = t, i
@@ -122,8 +123,8 @@ func (p *plan) bestMove(from, to func(*Drive) bool, maxExcess int, urgent bool) 
 	return Step{Action: Move, Urgent: urgent, Moves: []Assignment{{index, best.drive}}}, !best.drive.IsZero()
 }
 
-func anyDrive(*Drive) bool   { return true }
-func isOnline(d *Drive) bool { return d.Online }
+func anyDrive(_, _ *Drive) bool { return true }
+func isOnline(d *Drive) bool    { return d.Online }
 
 // drain moves a shard off a draining drive. If the drive is offline, the move has to rebuild the
 // shard. All other moves wait for their source, because copying is cheaper.
@@ -143,14 +144,16 @@ func (p *plan) spreadOut() (Step, bool) {
 // balance moves a misplaced shard to a drive of the goal.
 func (p *plan) balance(misplaced []int) (Step, bool) {
 	from := func(d *Drive) bool { return d.Online && slices.Contains(misplaced, slices.Index(p.ref.Drives, d.ID)) }
-	return p.bestMove(from, func(d *Drive) bool { return slices.Contains(p.wanted, d.ID) }, p.now.excess(p.wantedSpread), false)
+	return p.bestMove(from, func(_, d *Drive) bool { return slices.Contains(p.wanted, d.ID) }, p.now.excess(p.wantedSpread), false)
 }
 
 // makeRoom moves a shard off a drive that has no space for a shard of the final scheme. The target must
-// keep enough space for such a shard, so these moves only even out the free space.
+// keep enough space for such a shard, and at least as much as the source will have. These moves therefore
+// only even out the free space, and are never undone.
 func (p *plan) makeRoom() (Step, bool) {
 	need := p.final.Layout.ShardLen()
 	from := func(d *Drive) bool { return d.Online && d.ampleRoom() < need }
-	to := func(d *Drive) bool { return d.room()-p.ref.Layout.ShardLen() >= need }
+	size := p.ref.Layout.ShardLen()
+	to := func(source, d *Drive) bool { return d.room()-size >= max(need, source.room()+source.Freeing+size) }
 	return p.bestMove(from, to, p.now.excess(p.wantedSpread), false)
 }

@@ -170,11 +170,17 @@ func (p *plan) countShards(match func(*Drive) bool) (n int) {
 // whyNoTarget returns the reason why no shard can be rebuilt or moved.
 func (p *plan) whyNoTarget(misplaced []int) Reason {
 	isOffline := func(d id.Drive) bool { return !d.IsZero() && !p.drive(d).Online }
+	willHaveRoom := func(name id.Drive) bool {
+		d := p.drive(name)
+		return !slices.Contains(p.ref.Drives, name) && !p.hasRoom(d) && d.room()+d.Freeing >= p.ref.Layout.ShardLen()
+	}
 	switch {
 	case slices.ContainsFunc(p.wanted, id.Drive.IsZero):
 		return TooFewDrives
 	case slices.ContainsFunc(p.wanted, isOffline), slices.ContainsFunc(misplaced, func(i int) bool { return isOffline(p.ref.Drives[i]) }):
 		return Offline
+	case slices.ContainsFunc(p.wanted, willHaveRoom):
+		return Reclaiming
 	}
 	return NoSpace
 }

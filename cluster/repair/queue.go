@@ -98,7 +98,7 @@ func (r *Repairer) refreshQueues() {
 	}
 	r.writableDrives = writable
 	for _, q := range r.queues {
-		q.notBefore = time.Time{}
+		q.notBefore, q.resurvey = time.Time{}, true
 		for data, p := range q.postponed {
 			p.until, p.failures = time.Time{}, 0
 			q.postponed[data] = p

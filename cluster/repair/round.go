@@ -136,11 +136,13 @@ func (r *Repairer) openQueue(ctx context.Context, group uint32) (*groupRound, er
 	if c.peek(ctx, r.cfg.Metadata); c.err != nil {
 		return nil, c.err
 	}
-	if err := r.advanceSurvey(ctx, c); err != nil {
+	dropped, err := r.advanceSurvey(ctx, c)
+	if err != nil {
 		return nil, err
 	}
-	if q = r.queueSnapshot(group); q.after == nil && c.after != nil { // the survey has restarted the pass
-		c = queueCursor{group: group}
+	if q = r.queueSnapshot(group); dropped || q.after == nil && c.after != nil { // the page is stale, or the pass has restarted
+		c = queueCursor{group: group, after: q.after}
+		c.peek(ctx, r.cfg.Metadata)
 	}
 	return &groupRound{queueCursor: c, resumed: c.after != nil, urgency: q.urgency, recordLength: recordLength}, nil
 }

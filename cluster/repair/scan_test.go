@@ -86,6 +86,8 @@ func TestReturnedDriveCancelsItsRepairsWithoutReads(t *testing.T) {
 	w := newTestEnv(t, 7)
 	w.putSmallObjects(50)
 	w.loseAndReturn(func() {})
+	w.layout.view.Settings = &metapb.Settings{RepairBytesPerSecond: 1}
+	w.repair.limiter.Reserve(1000) // earlier rebuilds have used up the rate limit
 	before := w.countShardReads()
 	w.repair.runIteration(t.Context())
 	if n, st := w.countShardReads()-before, w.repair.Stats(); n != 0 || st.Queued != 0 || st.Rebuilt != 0 {

@@ -3,6 +3,7 @@ package repair
 import (
 	"bytes"
 	"context"
+	"errors"
 	"slices"
 	"time"
 
@@ -78,7 +79,8 @@ const resurveyInterval = time.Minute
 
 // advanceSurvey continues the survey of a group's queue. If it finds data that is more urgent than
 // the current pass, it starts a new pass for that data. c is the cursor of the current pass.
-func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
+// It reports whether it removed obsolete entries from the queue.
+func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) (dropped bool, err error) {
 	r.mu.Lock()
 	q := r.queueLocked(c.group)
 	switch now := r.cfg.Now(); {
@@ -91,13 +93,17 @@ func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 	s, urgency := q.survey, q.urgency
 	r.mu.Unlock()
 	if !s.running {
-		return nil
+		return false, nil
 	}
 	if !bytes.Equal(c.after, s.after) { // otherwise reuse the page that the pass has read
 		c = queueCursor{group: c.group, after: s.after}
 	}
+	obsolete := &groupRound{queueCursor: queueCursor{group: c.group}}
 	for rec := c.peek(ctx, r.cfg.Metadata); rec != nil; rec = c.peek(ctx, r.cfg.Metadata) {
-		c.advance()
+		if c.advance(); r.isObsolete(rec) { // drop it now, because the pass may be waiting for the rate limit
+			obsolete.repaired = append(obsolete.repaired, rec)
+			continue
+		}
 		if ref, err := shardmove.RefFromRecord(rec); err == nil && isAbandoned(ref) {
 			continue
 		}
@@ -106,7 +112,10 @@ func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 			urgency = u
 		}
 	}
-	s.after, s.running = c.after, !c.atEnd()
+	r.ackRepaired(ctx, obsolete)
+	if s.after, s.running = c.after, !c.atEnd(); s.running && len(obsolete.repaired) > 0 {
+		r.Wake()
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if q.survey = s; !s.running || s.counted.count > q.length.count {
@@ -116,7 +125,7 @@ func (r *Repairer) advanceSurvey(ctx context.Context, c queueCursor) error {
 	if urgency > q.urgency && !s.periodic {
 		q.startPass(urgency)
 	}
-	return c.err
+	return len(obsolete.repaired) > 0, errors.Join(c.err, obsolete.err)
 }
 
 // recordDequeued subtracts the work for a repaired data ID from the queue's backlog counters.

@@ -88,35 +88,27 @@ func (s *DriveSet) IsNodeDown(d id.Drive) bool {
 }
 
 // RebuildShortfall estimates how many more bytes the other drives would need to take over the shards
-// of the nodes that are down, and still keep their margins. It returns 0 if the shards fit.
+// that are not on an online drive, and still keep their margins. It returns 0 if the shards fit.
 func (s *DriveSet) RebuildShortfall(usage SchemeUsage) int64 {
-	var stored, down, total, room float64
+	// Drives report the number of their shards but not the size, so assume the average size.
+	var stored, total, room float64
 	for _, a := range usage.ByScheme(s.View.SchemePolicy()) {
-		stored += float64(a.Stored)
+		stored, total = stored+float64(a.Stored), total+float64(a.Count)*float64(a.Scheme.Shards())
 	}
-	// Drives do not report the size of their shards, so estimate it from their number. Use the
-	// capacities if a drive has not reported since this node started.
-	candidates := s.View.Candidates()
-	reported := !slices.ContainsFunc(candidates, func(c placement.Candidate) bool {
-		st := &s.Drive(c.ID).Status
-		return st.Shards == 0 && st.FreeBytes == 0
-	})
-	downDrives := 0
+	candidates, missing, downDrives := s.View.Candidates(), total, 0
 	for _, c := range candidates {
-		share := c.Weight
-		if reported {
-			share = float64(s.Drive(c.ID).Status.Shards)
-		}
-		if total += share; s.IsNodeDown(c.ID) {
-			down, downDrives = down+share, downDrives+1
+		if s.Alive(c.ID) {
+			missing -= float64(s.Drive(c.ID).Status.Shards)
+		} else {
+			downDrives++
 		}
 	}
-	if down == 0 {
+	if missing <= 0 {
 		return 0
 	}
-	need := stored * down / total
+	need := stored * missing / total
 	// A drive takes at most one shard of each data ID.
-	perDrive := need / max(1, min(float64(downDrives), float64(s.View.Scheme.Shards())*down/total))
+	perDrive := need / max(1, min(float64(downDrives), float64(s.View.Scheme.Shards())*missing/total))
 	type fileSystem struct {
 		node id.Node
 		id   uint64

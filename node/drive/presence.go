@@ -72,7 +72,9 @@ func (d *Drive) checkPresence() {
 // checkRaftLog reports the Raft log as corrupt if its files were deleted, because a crash would
 // then lose its votes and entries. The corruption is reported at most once.
 func (d *Drive) checkRaftLog() {
-	d.raftMu.Lock()
+	if !d.raftMu.TryLock() { // the log is being opened or closed, which can take long
+		return
+	}
 	l := d.raft
 	d.raftMu.Unlock()
 	if l == nil {
