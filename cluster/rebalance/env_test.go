@@ -392,5 +392,3 @@ func (e *testEnv) driveIDs() (names []id.Drive) {
 	}
 	return names
 }
-
-func setDraining(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING }
