@@ -252,7 +252,7 @@ func TestReplicasLeaveDrainingNode(t *testing.T) {
 			return n > 0
 		})
 		w.waitFor("empty", func() bool { return r.countsByDrive()[drained[0]]+r.countsByDrive()[drained[1]] == 0 })
-		if n := r.moveCount(); n < need || n > need+4 { // allow a few extra moves for balancing
+		if n := r.moveCount(); n < need || n > need+len(nodes) { // a leader that has finished early may start to balance
 			t.Errorf("%d moves, %d were required", n, need)
 		}
 	})

@@ -142,6 +142,14 @@ func (m *Manager) poll(ctx context.Context) error {
 	drives := m.driveSets.Current()
 	key, settled := m.debouncer.Poll(drives, drives.Alive, time.Now())
 	led := m.ledGroups(ctx)
+	// Drains get the free slots first, so that they do not wait for moves that only improve the balance.
+	isDraining := func(g *replica.GroupStatus) int {
+		if slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return drives.Disposition(m.Drive) == shardmove.Leaving }) {
+			return 1
+		}
+		return 0
+	}
+	slices.SortStableFunc(led, func(a, b replica.GroupStatus) int { return isDraining(&b) - isDraining(&a) })
 	if settled && len(led) > 0 {
 		m.countReplicas(ctx)
 	}

@@ -173,6 +173,7 @@ func TestInterruptedMoveLeavesNoLearner(t *testing.T) {
 			was := r.moveCount()
 			w.addNode(1)
 			w.waitFor("a move has begun", func() bool { return r.moveCount() > was })
+			time.Sleep(50 * time.Millisecond) // so that the old leader's move ends before the new leader's next poll
 			w.layout.update(change)
 			second.Store(true)
 			time.Sleep(7 * time.Second)
