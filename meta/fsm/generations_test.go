@@ -41,7 +41,7 @@ func testPlacement(k, generation uint32, length uint64) *metapb.Placement {
 }
 
 func (g *dataGroup) put(key string, p *metapb.Placement) (dataID []byte) {
-	name := fmt.Sprint(g.index, key)
+	name := fmt.Sprint(g.index, "/", key)
 	dataID = dataIDFromName(1, name)
 	res := g.apply(&metapb.Command{Key: key, Op: &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{
 		VersionId: idFromName(name), Size: p.Layout.Length, Etag: "e", Parts: []*metapb.Part{{Number: 1, Size: p.Layout.Length, DataId: dataID, Etag: "e", Placement: p}}}}}})
