@@ -11,6 +11,8 @@ type Log interface {
 	// of dst.
 	Read(pos log.Pos, dst []byte) (kind uint8, payload []byte, err error)
 	Segments() []log.SegmentInfo
+	// Bytes returns the size of the log without waiting for the disk.
+	Bytes() int64
 	RemoveBefore(segment uint64) error
 	Close() error
 }

@@ -205,9 +205,7 @@ func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (status DriveSta
 		return status, nil
 	}
 	status.Verified = l.drive.IsVerified != nil && l.drive.IsVerified()
-	for _, seg := range l.log.Segments() {
-		status.LogBytes += seg.Bytes
-	}
+	status.LogBytes = l.log.Bytes()
 	return status, groups
 }
 

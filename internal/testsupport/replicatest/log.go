@@ -323,3 +323,11 @@ func (l *memLog) Close() error {
 	<-l.stopped
 	return nil
 }
+
+// Bytes implements replica.Log.
+func (l *memLog) Bytes() (n int64) {
+	for _, s := range l.Segments() {
+		n += s.Bytes
+	}
+	return n
+}

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"holdfast/internal/vfs"
 )
@@ -38,6 +39,8 @@ type segmentSet struct {
 	open   []*segment
 	clock  uint64
 	closed bool // whether closeAll has been called
+
+	lastBytes atomic.Int64 // see Log.Bytes
 
 	allowGaps bool // see Config.AllowGaps
 

@@ -23,6 +23,21 @@ type SegmentInfo struct {
 // Segments returns the log's segments in ascending order.
 func (l *Log) Segments() []SegmentInfo { return l.files.list() }
 
+// Bytes returns the size of the log. It does not wait for a disk that is slow to open or remove a
+// segment, but returns the last known size.
+func (l *Log) Bytes() int64 {
+	ss := &l.files
+	if ss.mu.TryLock() {
+		defer ss.mu.Unlock()
+		var n int64
+		for _, s := range ss.byID {
+			n += s.end
+		}
+		ss.lastBytes.Store(n)
+	}
+	return ss.lastBytes.Load()
+}
+
 // Read reads and verifies the record at p. The payload is stored in dst if it has enough capacity.
 func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
 	s, err := l.files.acquire(p.Segment)
