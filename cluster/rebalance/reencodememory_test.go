@@ -67,7 +67,7 @@ func TestReencodingMemoryIsIndependentOfRecords(t *testing.T) {
 	heap := map[uint64]int64{}
 	cfg := w.config()
 	cfg.Shards, cfg.recordsPerSecond = zeroShards{}, 1<<30
-	cfg.Metadata = &generatedGroup{placement: p, records: late + 1, beforePage: func(served uint64) {
+	cfg.Metadata = &generatedGroup{Metadata: cfg.Metadata, placement: p, records: late + 1, beforePage: func(served uint64) {
 		if served == early || served == late {
 			var m runtime.MemStats
 			runtime.GC()
