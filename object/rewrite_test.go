@@ -118,12 +118,12 @@ func TestWriteMovesOffUnreachableNode(t *testing.T) {
 func TestRewrittenDataHasNewID(t *testing.T) {
 	withFakeClock(t, func(t *testing.T) {
 		o := newNodeOutage(t)
-		var first []id.Data
+		during := make(chan []id.Data, 1)
 		o.start(nodetest.Commit, 0, time.Second)
-		time.AfterFunc(time.Second/2, func() { first = o.listDataIDs(o.drives[0]) })
+		time.AfterFunc(time.Second/2, func() { during <- o.listDataIDs(o.drives[0]) })
 		body := o.randomBytes(900 << 10)
 		o.put("k", body, nil)
-		final := o.listDataIDs(o.drives[0])
+		first, final := <-during, o.listDataIDs(o.drives[0])
 		if len(first) == 0 || len(final) != 1 || slices.Contains(first, final[0]) {
 			t.Errorf("the data IDs are %v during the outage and %v afterwards", first, final)
 		}
