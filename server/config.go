@@ -86,6 +86,16 @@ type Config struct {
 	Domains []string
 	// Region is the region name that clients use in signatures.
 	Region string
+	// AnyRegion accepts requests that are signed for any region, and any LocationConstraint.
+	AnyRegion bool
+	// CORSOrigins lists the origins that may send S3 requests to buckets without CORS rules. An
+	// origin may contain the wildcards * and ?.
+	CORSOrigins []string
+	// IgnoreACLs accepts canned ACLs in buckets that have ACLs disabled. They grant nothing.
+	IgnoreACLs bool
+	// PlaceholderRoles makes AssumeRole treat a RoleArn that is not the ARN of a role as if it were
+	// absent.
+	PlaceholderRoles bool
 	// DefaultOwnership is the object ownership setting for a new bucket if the request does not
 	// specify one. The default is acl.Enforced, which disables ACLs.
 	DefaultOwnership acl.Ownership

@@ -28,6 +28,7 @@ type settings struct {
 	scheme         string
 	trustedProxies []string
 	domains        []string
+	corsOrigins    []string
 	vault          local.VaultFlags
 	oidc           oidcFlags
 	logFormat      string
@@ -57,6 +58,10 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	cmdline.BoolVar(f, &s.base.PresignSignatureV2, "presign-signature-v2", true,
 		"accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
 	f.StringVar(&s.base.Region, "region", local.DefaultRegion, "region that clients use to sign requests")
+	cmdline.BoolVar(f, &s.base.AnyRegion, "any-region", false, "accept requests that are signed for any region, not only for --region")
+	f.StringArrayVar(&s.corsOrigins, "cors-origin", nil, "`origin` from which browsers may send S3 requests to buckets without CORS rules, with * as a wildcard; repeatable")
+	cmdline.BoolVar(f, &s.base.IgnoreACLs, "ignore-acls", false, "accept canned ACLs such as public-read in buckets that have ACLs off; they grant nothing")
+	cmdline.BoolVar(f, &s.base.PlaceholderRoles, "placeholder-roles", false, "let AssumeRole ignore a RoleArn that is a placeholder, and return a session for the caller")
 	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced),
 		"object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
 	cmdline.BoolVar(f, &s.base.BlockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
@@ -140,6 +145,7 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	for _, text := range s.warnings {
 		cfg.Logger.Warn(text)
 	}
+	cfg.CORSOrigins = cmdline.SplitCommaList(s.corsOrigins...)
 	cfg.Domains, err = parseDomains(s.domains)
 	errs.Add(err)
 	if cfg.DefaultOwnership = acl.Ownership(s.ownership); s.ownership != "" && !cfg.DefaultOwnership.IsValid() {
