@@ -26,8 +26,12 @@ import (
 	"holdfast/object"
 )
 
-// retryInterval is the delay between attempts to apply the bootstrap file.
-const retryInterval = 10 * time.Second
+const (
+	// retryInterval is the delay between attempts to apply the bootstrap file.
+	retryInterval = 10 * time.Second
+	// startupRetryInterval is the delay between attempts while the server's start waits for them.
+	startupRetryInterval = 250 * time.Millisecond
+)
 
 // Users stores users, groups, policies and access keys. It is implemented by *access.Store.
 type Users interface {
@@ -60,6 +64,9 @@ type Quotas interface {
 type Source struct {
 	Path    string   // bootstrap file; empty if there is none
 	Buckets []string // additional buckets with default settings
+	// BucketPolicies maps names from Buckets to the anonymous access that a bucket gets when it is
+	// created: none, download, upload or public. Existing buckets are left unchanged.
+	BucketPolicies map[string]string
 }
 
 // IsZero reports whether the source specifies neither a file nor any buckets.
@@ -83,6 +90,10 @@ type Applier struct {
 	// done holds the names of the completed steps. A completed step is not repeated, so that it
 	// cannot undo a later change by an operator.
 	done map[string]bool
+	// newBuckets holds the buckets that did not exist, until their initial policy has been applied.
+	newBuckets map[string]bool
+	// interrupted reports whether the last attempt stopped because the cluster was unavailable.
+	interrupted bool
 
 	mu       sync.Mutex
 	problems []Problem
@@ -97,6 +108,22 @@ func (a *Applier) Run(ctx context.Context) {
 			return
 		}
 		if wait.Sleep(ctx, retryInterval) != nil {
+			return
+		}
+	}
+}
+
+// ApplyAtStartup applies a.Source before the server accepts requests, because applications expect
+// Source.Buckets to exist as soon as a health check passes. It retries only while the cluster is
+// unavailable, and leaves the remaining work to Run when ctx is done. It does nothing if the source
+// is only a file.
+func (a *Applier) ApplyAtStartup(ctx context.Context) {
+	if len(a.Source.Buckets) == 0 {
+		return
+	}
+	for !a.Apply(ctx) && a.interrupted {
+		if wait.Sleep(ctx, startupRetryInterval) != nil {
+			a.Logger.Warn("starting before all bootstrap entries are applied; will retry")
 			return
 		}
 	}
@@ -117,7 +144,10 @@ func (a *Applier) Apply(ctx context.Context) (complete bool) {
 	if a.file == nil || a.file.text != f.text {
 		a.done = map[string]bool{}
 	}
-	a.file = f
+	if a.file == nil {
+		a.newBuckets = map[string]bool{}
+	}
+	a.file, a.interrupted = f, false
 	var problems []Problem
 	for _, p := range f.Problems {
 		if a.Explain != nil {
@@ -156,6 +186,11 @@ func (a *Applier) load(ctx context.Context) *File {
 		}
 	}
 	f.AddBuckets(a.Source.Buckets)
+	for _, name := range sortedKeys(a.Source.BucketPolicies) {
+		if err := CheckAnonymousAccess(a.Source.BucketPolicies[name]); err != nil {
+			f.addProblem("bucket "+name, err)
+		}
+	}
 	return f
 }
 
@@ -194,12 +229,13 @@ func (a *Applier) runSteps(ctx context.Context) (problems []Problem) {
 			if changed {
 				a.Logger.Info("bootstrap change applied", "what", s.name)
 			}
-		case errors.As(err, &refused) || access:
+		case errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) || access:
 			problems = append(problems, Problem{s.name, err})
 			if strings.HasPrefix(s.name, "bucket ") {
 				refusedBucket = s.name // skip the bucket's settings, which would be rejected too
 			}
 		default: // the cluster is unavailable, so the remaining steps would fail too
+			a.interrupted = true
 			return append(problems, Problem{s.name, err})
 		}
 	}
@@ -218,6 +254,11 @@ func sortedKeys[T any](m map[string]T) []string { return slices.Sorted(maps.Keys
 func (a *Applier) bucketSteps(name string) []step {
 	b := a.file.Buckets[name]
 	steps := []step{{"bucket " + name, func(ctx context.Context) (bool, error) { return a.ensureBucket(ctx, name, &b) }}}
+	if doc := anonymousPolicy(name, a.Source.BucketPolicies[name]); doc != "" && b.Policy == "" {
+		steps = append(steps, step{"bucket " + name + ": anonymous access", func(ctx context.Context) (bool, error) {
+			return a.setInitialPolicy(ctx, name, doc)
+		}})
+	}
 	for _, s := range b.settings() {
 		steps = append(steps, step{"bucket " + name + ": " + s.name, func(ctx context.Context) (bool, error) {
 			q := url.Values{s.name: {""}}
@@ -258,12 +299,16 @@ func (a *Applier) ensureBucket(ctx context.Context, name string, b *Bucket) (boo
 	if !client.IsStatus(err, http.StatusNotFound, http.StatusBadRequest) {
 		return false, err
 	}
+	a.newBuckets[name] = true // set first, because a PUT that times out may still create the bucket
 	h := http.Header{}
 	if b.ObjectLock {
 		h.Set("X-Amz-Bucket-Object-Lock-Enabled", "true")
 	}
 	if _, err = a.S3.DoHeader(ctx, http.MethodPut, name, "", nil, h, nil); client.IsCode(err, "InvalidBucketName") {
 		return false, fmt.Errorf("invalid bucket name (use 3 to 63 lowercase letters, digits, dots and hyphens): %w", err)
+	}
+	if client.IsCode(err, "BucketAlreadyOwnedByYou") { // another node created the bucket concurrently
+		return false, nil
 	}
 	return err == nil, err
 }

@@ -41,9 +41,14 @@ func (s *fakeS3) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+func newFakeApplier(from bootstrap.Source, s *fakeS3) *bootstrap.Applier {
+	return &bootstrap.Applier{Source: from, Users: noUsers{}, Metadata: metatest.New(1), Logger: slog.New(slog.DiscardHandler),
+		S3: client.NewLocal(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1")}
+}
+
 // startApplier runs an Applier in the background. The returned channel is closed when Run returns.
 func startApplier(t *testing.T, from bootstrap.Source, s *fakeS3) (done chan struct{}) {
-	a := &bootstrap.Applier{Source: from, Users: noUsers{}, Metadata: metatest.New(1), S3: client.NewLocal(s, sigv4.Credentials{AccessKey: "a", SecretKey: "s"}, "us-east-1"), Logger: slog.New(slog.DiscardHandler)}
+	a := newFakeApplier(from, s)
 	ctx, cancel := context.WithCancel(t.Context())
 	done = make(chan struct{})
 	go func() { defer close(done); a.Run(ctx) }()
@@ -96,4 +101,22 @@ func TestRunRetriesWhileClusterIsUnavailable(t *testing.T) {
 		}
 		<-ended
 	})
+}
+
+// TestStartupWaitsForBuckets checks that the start is delayed while the cluster is unavailable, but
+// not beyond the deadline.
+func TestStartupWaitsForBuckets(t *testing.T) {
+	for outage, want := range map[time.Duration][]string{3 * time.Second: {"a"}, time.Hour: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &fakeS3{}
+			s.unavailable.Store(true)
+			defer time.AfterFunc(outage, func() { s.unavailable.Store(false) }).Stop()
+			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			newFakeApplier(bootstrap.Source{Buckets: []string{"a"}}, s).ApplyAtStartup(ctx)
+			if !slices.Equal(s.names, want) {
+				t.Errorf("outage of %s: created buckets %q, want %q", outage, s.names, want)
+			}
+		})
+	}
 }
