@@ -48,6 +48,7 @@ func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, n
 		Engine: engine, Credentials: accessStore.Lookup, Region: s.cfg.Region, KMSNames: names,
 		Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
 		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2,
+		AnyRegion: s.cfg.AnyRegion, CORSOrigins: s.cfg.CORSOrigins, IgnoreACLs: s.cfg.IgnoreACLs,
 		BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
 		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership,
 		Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,

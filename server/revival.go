@@ -33,7 +33,7 @@ func (s *server) enableRevival(c *core) error {
 		Credentials: func(_ context.Context, accessKey string) (sigv4.Credentials, bool, error) {
 			return root, accessKey == root.AccessKey, nil
 		},
-		Region: s.cfg.Region, Revival: s.reviver, Logger: s.cfg.Logger,
+		Region: s.cfg.Region, AnyRegion: s.cfg.AnyRegion, Revival: s.reviver, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err

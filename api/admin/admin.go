@@ -63,6 +63,8 @@ type Config struct {
 	ClientInfo func(*http.Request) (address string, secure bool)
 	// Region is the signing region. The default is us-east-1.
 	Region string
+	// AnyRegion accepts requests that are signed for any region.
+	AnyRegion bool
 	// Operator executes the cluster operations. It is required unless the server offers only the
 	// quorum recovery endpoints (see Revival).
 	Operator Operator
@@ -199,7 +201,7 @@ func New(cfg Config) (*Server, error) {
 	for _, r := range cfg.routes() {
 		s.routes[r.name] = r
 	}
-	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now})
+	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: sigv4.AcceptedRegions(cfg.Region, cfg.AnyRegion), Now: cfg.Now})
 	return s, nil
 }
 

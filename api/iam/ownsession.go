@@ -15,7 +15,43 @@ import (
 // sessions of the root user.
 const maxOwnSessionDuration = 7 * 24 * time.Hour
 
-// assumeWithoutRole handles an AssumeRole request that has no RoleArn. MinIO clients send such
+const (
+	accountIDLen  = 12   // digits
+	maxRoleARNLen = 2048 // bytes, as on AWS
+)
+
+// specifiesRole reports whether an AssumeRole request has a RoleArn that is not a placeholder.
+//
+// The caller's own session can have more permissions than a role, so a mistyped ARN must fail. A
+// value is therefore not a placeholder if it contains the ID of an account, or ends with the name
+// of a role in the caller's account.
+func (c *call) specifiesRole() (bool, error) {
+	if !c.s.cfg.PlaceholderRoles {
+		return c.form.Has("RoleArn"), nil
+	}
+	arn := c.param("RoleArn")
+	if len(arn) > maxRoleARNLen {
+		return true, nil
+	}
+	for digits := range strings.FieldsFuncSeq(arn, func(r rune) bool { return r < '0' || r > '9' }) {
+		if len(digits) == accountIDLen {
+			if _, exists := c.s.cfg.Store.Account(digits); exists {
+				return true, nil
+			}
+		}
+	}
+	name := arn[strings.LastIndexAny(arn, ":/")+1:]
+	if name == "" {
+		return false, nil
+	}
+	_, err := c.s.cfg.Store.Get(c.ctx, c.account, access.Role, name)
+	if access.IsNotFound(err) {
+		return false, nil
+	}
+	return true, err
+}
+
+// assumeWithoutRole handles an AssumeRole request without a role. MinIO clients send such
 // requests. It creates a session for the caller, optionally restricted by a policy. The session is
 // valid only while the caller's access key is valid.
 func (c *call) assumeWithoutRole() error {

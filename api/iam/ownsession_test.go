@@ -97,3 +97,36 @@ func TestPresignedForm(t *testing.T) {
 	b.now.Add(int64(time.Hour + time.Second))
 	b.wantError(codeAccessDenied, link(form))
 }
+
+func TestAssumeRoleIgnoresPlaceholders(t *testing.T) {
+	b := newFixture(t)
+	const trust = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRole","Principal":{"AWS":"*"}}]}`
+	role := b.mustCall(b.root, "CreateRole", "RoleName", "reader", "AssumeRolePolicyDocument", trust).value("Arn")
+	ann := b.createUser("ann", `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"sts:AssumeRole","Resource":"*"}]}`)
+	sessionARN := func(parameters ...string) string {
+		session := mustParseCredentials(t, b.call(ann, ServiceSTS, "AssumeRole", parameters...))
+		return b.call(session, ServiceSTS, "GetCallerIdentity").value("Arn")
+	}
+	b.wantError(access.CodeValidation, b.call(ann, ServiceSTS, "AssumeRole", "RoleArn", "arn:xxx:xxx:xxx:xxxx", "RoleSessionName", "job"))
+
+	b.server.cfg.PlaceholderRoles = true
+	for _, placeholder := range []string{
+		"arn:xxx:xxx:xxx:xxxx", "dummy", "", "arn:minio:iam:::role/dummy-internal", "arn:aws:iam::123456789012:role/anything",
+		"arn:aws:s3:::*", "not needed, but required!",
+	} {
+		if got := sessionARN("RoleArn", placeholder); !strings.HasSuffix(got, ":user/ann") {
+			t.Errorf("%q: the session is %s", placeholder, got)
+		}
+	}
+	if got := sessionARN("RoleArn", role, "RoleSessionName", "job"); !strings.HasSuffix(got, ":assumed-role/reader/job") {
+		t.Errorf("the session of a real role is %s", got)
+	}
+	for _, mistyped := range []string{
+		role + "s", strings.Replace(role, "::", ":", 1) + "s", strings.Replace(role, "role/", "roles/", 1),
+		"reader", "arn:aws:iam::123456789012:role/reader",
+	} {
+		if r := b.call(ann, ServiceSTS, "AssumeRole", "RoleArn", mistyped, "RoleSessionName", "job"); r.status/100 != 4 {
+			t.Errorf("%q: got status %d, want a client error", mistyped, r.status)
+		}
+	}
+}

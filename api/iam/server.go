@@ -55,6 +55,8 @@ type Config struct {
 	// Simulator lets SimulatePrincipalPolicy take bucket settings into account. If it is nil, only
 	// the principal's policies are evaluated.
 	Simulator permissions.Simulator
+	// PlaceholderRoles makes AssumeRole ignore a RoleArn that references no account or role.
+	PlaceholderRoles bool
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
 	// ClientInfo returns the client's address and whether it used TLS, taking trusted proxies into

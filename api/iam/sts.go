@@ -69,7 +69,7 @@ func (c *call) sessionDuration(defaultDuration, maxDuration time.Duration) (time
 		return 0, newAPIError(access.CodeValidation, "1 validation error detected: Value '%d' at 'durationSeconds' failed to satisfy constraint: Member must have value greater than or equal to %d", n, int(minSessionDuration/time.Second))
 	case d > maxDuration:
 		limit := "the maximum duration of this kind of session"
-		if c.form.Has("RoleArn") {
+		if c.form.Has("RoleArn") && maxDuration != maxOwnSessionDuration {
 			limit = "the MaxSessionDuration set for this role" // AWS's wording
 		}
 		return 0, newAPIError(access.CodeValidation, "The requested DurationSeconds exceeds %s. The limit for this session is %d seconds.", limit, int(maxDuration/time.Second))
@@ -115,7 +115,10 @@ func (c *call) getSessionToken() error {
 // it. If the role does not exist, the caller gets the same AccessDenied error as for a role that it
 // may not assume.
 func (c *call) assumeRole() error {
-	if !c.form.Has("RoleArn") {
+	switch named, err := c.specifiesRole(); {
+	case err != nil:
+		return err
+	case !named:
 		return c.assumeWithoutRole()
 	}
 	arn, err := c.requiredParam("RoleArn")

@@ -5,9 +5,11 @@ import (
 	"net/http"
 	"slices"
 
+	"holdfast/api/s3/authz"
 	"holdfast/api/s3/params"
 	"holdfast/bucket/acl"
 	"holdfast/bucket/notification"
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
@@ -37,6 +39,17 @@ func (c *call) grantsToOthers() bool {
 	return slices.ContainsFunc(l.Grants, func(g acl.Grant) bool {
 		return g.Group != "" || g.User.ID != l.Owner.ID && g.User.ID != b.Owner
 	})
+}
+
+// mayPutIgnoredACL reports whether the request is a PutBucketAcl or PutObjectAcl that has no effect,
+// from a caller who has s3:PutBucketPolicy. MinIO requires that permission for both operations, so
+// policies that were written for it do not have the ACL actions.
+func (c *call) mayPutIgnoredACL() bool {
+	if c.route.op != "PutBucketAcl" && c.route.op != "PutObjectAcl" || c.identity.Anonymous {
+		return false
+	}
+	b, err := c.bucketInfo()
+	return err == nil && c.s.buckets.IgnoresACLs(b) && c.authorizeKeyAction(policy.PutBucketPolicy, authz.ScopeBucket, "") == nil
 }
 
 // applyObjectACL sets the ACL and the owner in the attributes of a new object. Default values are
@@ -89,6 +102,11 @@ func (c *call) putObjectACL() error {
 	l, err := c.s.buckets.ParseACL(b, params.ACL(c.r.Header), text, acl.Object, cmp.Or(i.Owner, b.Owner))
 	if err != nil {
 		return err
+	}
+	if l == nil {
+		c.w.setVersionHeader(i.VersionID)
+		c.w.sendEmpty(http.StatusOK)
+		return nil
 	}
 	return c.updateObject(object.UpdateRequest{ACL: []byte(xmlio.Marshal(l))}, notification.ObjectACLPut, http.StatusOK)
 }

@@ -65,3 +65,42 @@ func TestEmptyOwnershipHeaderIsRejected(t *testing.T) {
 		t.Error(got.message())
 	}
 }
+
+func TestIgnoredACLsGrantNothing(t *testing.T) {
+	user := userWithPolicy(t, allowPolicy("Action", "CreateBucket", "PutObject", "GetObject"))
+	b := newTestServer(t, withOtherIdentity(user), func(c *Config) { c.IgnoreACLs = true })
+	const header, public = "x-amz-acl", "public-read-write"
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs", "", header, public))
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs/k", "x", header, public))
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs/copy", "", header, public, "x-amz-copy-source", "/docs/k"))
+	b.wantStatus(200, b.doAs(&otherCredentials, "POST", "/docs/parts?uploads", "", header, public))
+	for _, target := range []string{"/docs?acl", "/docs/k?acl"} {
+		b.wantStatus(200, b.do("PUT", target, "", header, public))
+		b.wantStatus(403, b.doAs(&otherCredentials, "PUT", target, "", header, public))
+	}
+	b.wantError(404, "NoSuchKey", b.do("PUT", "/docs/missing?acl", "", header, public))
+	wantPrivate := func() {
+		t.Helper()
+		for _, target := range []string{"/docs", "/docs/k", "/docs/copy"} {
+			b.wantStatus(403, b.doAs(nil, "GET", target, ""))
+		}
+	}
+	wantPrivate()
+
+	// The ignored ACLs were not stored, and new ones apply as usual once ACLs are enabled.
+	b.wantStatus(200, b.do("PUT", "/docs?ownershipControls", "<OwnershipControls><Rule><ObjectOwnership>ObjectWriter</ObjectOwnership></Rule></OwnershipControls>"))
+	wantPrivate()
+	b.wantStatus(403, b.doAs(&otherCredentials, "PUT", "/docs/k", "x", header, public))
+	b.wantStatus(200, b.do("PUT", "/docs/k", "x", header, public))
+	b.wantStatus(200, b.doAs(nil, "GET", "/docs/k", ""))
+}
+
+func TestPutBucketPolicyPermitsOnlyIgnoredACLs(t *testing.T) {
+	user := userWithPolicy(t, allowPolicy("Action", "CreateBucket", "PutBucketPolicy", "PutBucketOwnershipControls"))
+	b := newTestServer(t, withOtherIdentity(user), func(c *Config) { c.IgnoreACLs = true }).createDocsBucket("k")
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs?acl", "", "x-amz-acl", "private"))
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/docs/k?acl", "", "x-amz-acl", "private"))
+	b.wantStatus(403, b.doAs(&otherCredentials, "PUT", "/open", "", "x-amz-object-ownership", "ObjectWriter", "x-amz-acl", "public-read"))
+	b.wantStatus(200, b.doAs(&otherCredentials, "PUT", "/open", "", "x-amz-object-ownership", "ObjectWriter"))
+	b.wantStatus(403, b.doAs(&otherCredentials, "PUT", "/open?acl", "", "x-amz-acl", "public-read"))
+}

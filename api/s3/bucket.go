@@ -82,9 +82,13 @@ func (c *call) locationConditionKey() []string {
 		return nil
 	}
 	for _, n := range doc.Children(0) {
-		if n.Name == "LocationConstraint" {
-			return sliceIfNotEmpty(n.Text)
+		if n.Name != "LocationConstraint" {
+			continue
 		}
+		if c.s.cfg.AnyRegion && n.Text != "" { // the requested location is ignored, so it must not satisfy a condition
+			return []string{c.s.cfg.Region}
+		}
+		return sliceIfNotEmpty(n.Text)
 	}
 	return nil
 }

@@ -47,6 +47,14 @@ type Config struct {
 	Credentials sigv4.Lookup
 	// Region is the signing region and the region of all buckets. The default is us-east-1.
 	Region string
+	// AnyRegion accepts any signing region and any LocationConstraint. Buckets and policy
+	// conditions still use Region.
+	AnyRegion bool
+	// CORSOrigins lists the origins that may access buckets without CORS rules, in any form that
+	// cors.ParseOrigins accepts.
+	CORSOrigins []string
+	// IgnoreACLs accepts and discards the ACLs in requests to buckets that have ACLs disabled.
+	IgnoreACLs bool
 	// Directory looks up accounts. Required. Credentials must return an *access.Identity for each
 	// access key.
 	Directory access.Directory

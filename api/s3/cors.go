@@ -18,15 +18,14 @@ const (
 	headerVary           = "Vary"
 )
 
-// handlePreflight responds to a CORS preflight request. A missing bucket gets the same response as
-// a bucket without CORS rules.
+// handlePreflight responds to a CORS preflight request.
 func (c *call) handlePreflight() error {
-	rules, err := c.corsRules()
-	if err != nil && !kind.Is(err, kind.NoSuchBucket) {
+	method := c.header(headerRequestMethod)
+	rules, err := c.corsRules(method)
+	if err != nil {
 		return err
 	}
-	h := c.r.Header
-	allowed, err := rules.Preflight(c.header(headerOrigin), c.header(headerRequestMethod), strings.Join(h[headerRequestHeaders], ","))
+	allowed, err := rules.Preflight(c.header(headerOrigin), method, strings.Join(c.r.Header[headerRequestHeaders], ","))
 	if err != nil {
 		return err
 	}
@@ -39,11 +38,16 @@ func (c *call) handlePreflight() error {
 // headers, so that a web page can read the error. applyCORS runs before authentication, but it
 // reveals no more than a preflight request does.
 func (c *call) applyCORS() {
+	if c.s.origins != nil {
+		// Otherwise a browser would reuse the response to an <img> element, which has no CORS
+		// headers, for a script's request.
+		c.w.Header()[headerVary] = varyOrigin
+	}
 	origin := c.header(headerOrigin)
-	if origin == "" || c.level == levelService {
+	if origin == "" {
 		return
 	}
-	rules, err := c.corsRules()
+	rules, err := c.corsRules(c.r.Method)
 	if err != nil || rules == nil {
 		return
 	}
@@ -58,15 +62,25 @@ func (c *call) applyCORS() {
 // varyOrigin is shared between responses and must not be modified.
 var varyOrigin = []string{"Origin, Access-Control-Request-Headers, Access-Control-Request-Method"}
 
-// corsRules returns the bucket's CORS rules, or nil if it has none.
-func (c *call) corsRules() (*cors.Config, error) {
-	if c.level == levelService || !params.ValidBucketName(c.bucket) {
+// corsRules returns the CORS rules for a request with the given method, or nil if there are none.
+// The bucket's rules take precedence over the server-wide origins. A missing bucket is treated like
+// a bucket without rules.
+func (c *call) corsRules(method string) (*cors.Config, error) {
+	if c.level != levelService && params.ValidBucketName(c.bucket) {
+		b, err := c.bucketInfo()
+		if err == nil {
+			if r := c.s.buckets.Rules(b); r.CORS != nil || r.CORSError != nil {
+				return r.CORS, r.CORSError
+			}
+		} else if !kind.Is(err, kind.NoSuchBucket) {
+			return nil, err
+		}
+	}
+	// IAM and STS share the root path with ListBuckets.
+	if c.s.origins == nil || c.level == levelService && method != get || c.isMinIORequest() {
 		return nil, nil
 	}
-	b, err := c.bucketInfo()
-	if err != nil {
-		return nil, err
-	}
-	r := c.s.buckets.Rules(b)
-	return r.CORS, r.CORSError
+	presigned := c.query.Has("X-Amz-Algorithm") && c.query.Has("X-Amz-Signature")
+	form := c.level == levelBucket && method == post && len(c.query) == 0
+	return c.s.origins.Rules(c.header(headerOrigin), presigned || form), nil
 }

@@ -5,8 +5,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"holdfast/api/s3/bucketconfig"
+	"holdfast/identity/sigv4"
 	"holdfast/object"
 )
 
@@ -44,4 +46,60 @@ func TestCORSRulesAreParsedOnce(t *testing.T) {
 	if got := allowed("many"); got != "" {
 		t.Errorf("old rules still allow %s", got)
 	}
+}
+
+const (
+	testOrigin       = "https://app.example.org"
+	headerAllowed    = "Access-Control-Allow-Origin"
+	headerCredential = "Access-Control-Allow-Credentials"
+)
+
+func (ts *testServer) preflight(origin, method, target string) reply {
+	return ts.send(ts.request("OPTIONS", target, "", "Origin", origin, headerRequestMethod, method, headerRequestHeaders, "content-type,x-custom"))
+}
+
+func TestServerWideOriginsApplyWithoutBucketRules(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.CORSOrigins = []string{testOrigin} }).createDocsBucket("k")
+	for _, target := range []string{"/", "/docs", "/docs/k", "/missing/k"} {
+		h := b.wantStatus(200, b.preflight(testOrigin, "GET", target)).Header
+		if h.Get(headerAllowed) != testOrigin || h.Get(headerCredential) != "true" || h.Get("Access-Control-Allow-Headers") != "content-type, x-custom" {
+			t.Errorf("preflight for %s: %v", target, h)
+		}
+		h = b.do("GET", target, "", "Origin", testOrigin).Header
+		if h.Get(headerAllowed) != testOrigin || !strings.Contains(h.Get("Access-Control-Expose-Headers"), "ETag") {
+			t.Errorf("GET %s: %v", target, h)
+		}
+		b.wantStatus(403, b.preflight("https://other.example.org", "GET", target))
+		for _, header := range [][]string{nil, {"Origin", "https://other.example.org"}} {
+			if h := b.do("GET", target, "", header...).Header; h.Get(headerAllowed) != "" || !strings.HasPrefix(h.Get("Vary"), "Origin") {
+				t.Errorf("GET %s with %q: %v", target, header, h)
+			}
+		}
+	}
+	b.wantStatus(403, b.preflight(testOrigin, "POST", "/"))
+	b.wantStatus(403, b.preflight(testOrigin, "GET", "/minio/admin/v3/info"))
+	if h := b.do("GET", "/minio/admin/v3/info", "", "Origin", testOrigin).Header; h.Get(headerAllowed) != "" {
+		t.Errorf("MinIO's admin API has CORS headers: %v", h)
+	}
+
+	const rules = "<CORSConfiguration><CORSRule><AllowedMethod>GET</AllowedMethod><AllowedOrigin>https://other.example.org</AllowedOrigin></CORSRule></CORSConfiguration>"
+	b.wantStatus(200, b.do("PUT", "/docs?cors", rules, "Content-Md5", md5Of(rules)))
+	b.wantStatus(403, b.preflight(testOrigin, "GET", "/docs/k"))
+}
+
+func TestWildcardOriginAllowsCookiesOnlyIfPresigned(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.CORSOrigins = []string{"*"} }).createDocsBucket("k")
+	b.wantStatus(204, b.do("PUT", "/docs?policy", docsBucketPolicy("Allow", anyPrincipal, "s3:GetObject")))
+	if h := b.wantStatus(200, b.doAs(nil, "GET", "/docs/k", "", "Origin", testOrigin)).Header; h.Get(headerAllowed) != "*" || h.Get(headerCredential) != "" {
+		t.Errorf("anonymous GET: %v", h)
+	}
+	put := b.request("PUT", "/docs/k", "x", "Origin", testOrigin)
+	put.URL = sigv4.Presign(put, testCredentials, "us-east-1", "s3", testTime, time.Minute)
+	for _, got := range []reply{b.preflight(testOrigin, "PUT", put.URL.RequestURI()), b.send(put), b.preflight(testOrigin, "POST", "/docs")} {
+		if h := b.wantStatus(200, got).Header; h.Get(headerAllowed) != testOrigin || h.Get(headerCredential) != "true" {
+			t.Errorf("%s: %v", got.Request.Method, h)
+		}
+	}
+	// The parameters alone do not turn an anonymous request into a presigned one.
+	b.wantStatus(400, b.doAs(nil, "GET", "/docs/k?X-Amz-Algorithm=&X-Amz-Signature=", "", "Origin", testOrigin))
 }

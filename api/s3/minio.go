@@ -32,8 +32,9 @@ func (c *call) minioQuery() string {
 
 // isMinIORequest reports whether the request is for a MinIO-specific API. The path alone is
 // ambiguous, because a bucket can be named "minio". A request signed with an empty region is for
-// MinIO, because S3 clients never sign that way. Any other request, including an unsigned one, goes
-// to the bucket if it exists.
+// MinIO, because S3 clients cannot sign that way. With Config.AnyRegion they can, so the path must
+// also have the version prefix of a signed MinIO API. Any other request, including an unsigned one,
+// goes to the bucket if it exists.
 func (c *call) isMinIORequest() bool {
 	if c.minioQuery() != "" {
 		return true
@@ -41,7 +42,7 @@ func (c *call) isMinIORequest() bool {
 	if !strings.HasPrefix(c.r.URL.Path, "/minio/") || c.bucket != "minio" || c.level != levelObject {
 		return false
 	}
-	if strings.Contains(c.header("Authorization"), "//s3/aws4_request") {
+	if strings.Contains(c.header("Authorization"), "//s3/aws4_request") && (!c.s.cfg.AnyRegion || isVersionedMinIOPath(c.key)) {
 		return true
 	}
 	if !slices.ContainsFunc(minioPrefixes, func(p string) bool { return strings.HasPrefix(c.key, p) }) {
@@ -49,6 +50,12 @@ func (c *call) isMinIORequest() bool {
 	}
 	_, err := c.bucketInfo()
 	return kind.Is(err, kind.NoSuchBucket)
+}
+
+// isVersionedMinIOPath reports whether key starts like admin/v3/ or kms/v1/.
+func isVersionedMinIOPath(key string) bool {
+	api, rest, _ := strings.Cut(key, "/")
+	return (api == "admin" || api == "kms") && len(rest) > 2 && rest[0] == 'v' && '0' <= rest[1] && rest[1] <= '9' && rest[2] == '/'
 }
 
 // serveMinIO forwards MinIO admin API calls to Config.MinIO. For other MinIO APIs it returns an

@@ -91,3 +91,34 @@ func TestResponsesIncludeBucketARNAndRegion(t *testing.T) {
 		t.Errorf("no ARN in %s", list)
 	}
 }
+
+func TestAnyRegionKeepsBucketsAndConditionsInServerRegion(t *testing.T) {
+	user := userWithPolicy(t, `{"Version":"2012-10-17","Statement":[
+		{"Effect":"Allow","Action":"s3:*","Resource":"*","Condition":{"StringEquals":{"aws:RequestedRegion":"auto"}}},
+		{"Effect":"Allow","Action":"s3:*","Resource":"*","Condition":{"StringEquals":{"s3:LocationConstraint":"auto"}}}]}`)
+	b := newTestServer(t, withOtherIdentity(user), func(c *Config) { c.AnyRegion = true })
+	create := func(c sigv4.Credentials) reply {
+		r := b.request("PUT", "/docs", "<CreateBucketConfiguration><LocationConstraint>auto</LocationConstraint></CreateBucketConfiguration>")
+		sigv4.Sign(r, c, "auto", "s3", testTime, sigv4.UnsignedPayload)
+		return b.send(r)
+	}
+	b.wantError(403, "AccessDenied", create(otherCredentials))
+	b.wantStatus(200, create(testCredentials))
+	if region := b.wantStatus(200, b.headWithRegion("eu-west-1", "/docs")).Header.Get(headerBucketRegion); region != "us-east-1" {
+		t.Errorf("the bucket is in %q", region)
+	}
+}
+
+// An empty region does not identify a request for MinIO's admin API if S3 clients may use it too.
+func TestAnyRegionServesBucketNamedMinIO(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.AnyRegion = true })
+	b.wantStatus(200, b.do("PUT", "/minio", ""))
+	for key, want := range map[string]string{"a.txt": "SignatureDoesNotMatch", "admin/videos/a": "SignatureDoesNotMatch", "admin/v3/info": "NotImplemented"} {
+		r := b.request("GET", "/minio/"+key, "")
+		sigv4.Sign(r, testCredentials, "us-east-1", "s3", testTime, sigv4.UnsignedPayload)
+		r.Header.Set("Authorization", strings.Replace(r.Header.Get("Authorization"), "us-east-1", "", 1))
+		if got := b.send(r).code(); got != want { // only the S3 API verifies the signature here
+			t.Errorf("%s: got %s, want %s", key, got, want)
+		}
+	}
+}

@@ -15,7 +15,8 @@ func (c *call) authzRequest() authz.Request {
 		Operation: c.route.op, Principal: c.principal,
 		Bucket: c.bucket, Key: c.key, Version: c.query.Get("versionId"),
 		Header: c.r.Header, CopiesTags: c.copiesTags(),
-		Object: &c.objectLookup, Source: &c.sourceLookup,
+		IgnoresBucketACL: c.route.op == opCreateBucket && c.s.buckets.IgnoresNewBucketACL(c.r.Header),
+		Object:           &c.objectLookup, Source: &c.sourceLookup,
 		Cache: c.conditions, Resolver: resolver{c},
 	}
 }

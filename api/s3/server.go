@@ -13,6 +13,7 @@ import (
 	"holdfast/api/s3/keyregistry"
 	"holdfast/api/s3/params"
 	"holdfast/api/s3/s3err"
+	"holdfast/bucket/cors"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/budget"
 	"holdfast/internal/telemetry"
@@ -26,6 +27,7 @@ type Server struct {
 	router         router
 	verifier       *sigv4.Verifier
 	sourceVerifier *sigv4.Verifier // verifies replication sources; nil if none are allowed
+	origins        *cors.Origins   // nil if there are no server-wide origins
 	authorizer     *authz.Authorizer
 	buckets        *bucketconfig.Service
 	keys           keyregistry.Registry
@@ -38,7 +40,12 @@ func New(cfg Config) (*Server, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
+	origins, err := cors.ParseOrigins(cfg.CORSOrigins)
+	if err != nil {
+		return nil, fmt.Errorf("s3: %w", err)
+	}
 	s := &Server{
+		origins:    origins,
 		cfg:        cfg,
 		router:     newRouter(routes()),
 		authorizer: authz.New(cfg.Logger, cfg.KMSNames, cfg.Now),
@@ -46,14 +53,16 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.buckets = bucketconfig.New(bucketconfig.Config{
 		Store: cfg.Engine, Directory: cfg.Directory, Authorizer: s.authorizer, Targets: cfg.Targets, Replicas: cfg.Replicas, Region: cfg.Region,
+		AnyRegion: cfg.AnyRegion, IgnoreACLs: cfg.IgnoreACLs,
 		DefaultOwnership: cfg.DefaultOwnership, KMSNames: cfg.KMSNames, BlockSSEC: cfg.BlockSSEC, Now: cfg.Now, Logger: cfg.Logger,
 	})
 	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, LastMetadataBackup: cfg.LastMetadataBackup}
 	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
-	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: []string{cfg.Region}, Now: cfg.Now, QueryV2: s.queryV2()})
+	regions := sigv4.AcceptedRegions(cfg.Region, cfg.AnyRegion)
+	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: regions, Now: cfg.Now, QueryV2: s.queryV2()})
 	if cfg.Sources != nil {
 		s.keys.Sources = cfg.Sources.Sources
-		s.sourceVerifier = sigv4.New(sigv4.Config{Lookup: cfg.Sources.LookupSource, Regions: []string{cfg.Region}, Now: cfg.Now})
+		s.sourceVerifier = sigv4.New(sigv4.Config{Lookup: cfg.Sources.LookupSource, Regions: regions, Now: cfg.Now})
 	}
 	return s, nil
 }

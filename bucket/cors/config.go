@@ -105,9 +105,9 @@ func (r *Rule) validate() error {
 	return nil
 }
 
-func isSupportedMethod(m string) bool {
-	return slices.Contains([]string{"GET", "PUT", "HEAD", "POST", "DELETE"}, m)
-}
+var supportedMethods = []string{"GET", "PUT", "HEAD", "POST", "DELETE"}
+
+func isSupportedMethod(m string) bool { return slices.Contains(supportedMethods, m) }
 
 // isToken reports whether s is a valid header name (RFC 9110, section 5.6.2).
 func isToken(s string) bool {

@@ -86,6 +86,14 @@ type Config struct {
 	QueryV2 *QueryV2
 }
 
+// AcceptedRegions returns the value of Config.Regions for a server in the given region.
+func AcceptedRegions(region string, anyRegion bool) []string {
+	if anyRegion {
+		return nil
+	}
+	return []string{region}
+}
+
 // Verifier authenticates requests. It is safe for concurrent use.
 type Verifier struct {
 	cfg  Config

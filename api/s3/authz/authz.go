@@ -44,6 +44,7 @@ type Request struct {
 	Bucket, Key, Version string
 	Header               http.Header // determines which conditional requirements apply
 	CopiesTags           bool        // the new object inherits the tags of the copy source
+	IgnoresBucketACL     bool        // the ACL headers of a CreateBucket request are discarded
 
 	// Object and Source cache the lookups of the object and the copy source across decisions. They
 	// must not be nil. Once a lookup is done, the caller must act only on the object state that the

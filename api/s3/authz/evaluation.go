@@ -61,6 +61,8 @@ func (e *evaluation) applies(requirement *Requirement) bool {
 		return e.Resolver.ComparesContent()
 	case whenGrantingToOthers:
 		return e.Resolver.GrantsToOthers()
+	case whenStoringBucketACL:
+		return !e.IgnoresBucketACL
 	case whenAnonymousWithoutPolicy:
 		return e.isAnonymousWithoutPolicy()
 	default:

@@ -35,6 +35,7 @@ const (
 	whenComparingContent condition = iota + 1
 	whenGrantingToOthers
 	whenAnonymousWithoutPolicy
+	whenStoringBucketACL
 )
 
 // Request headers that require additional permissions, in canonical form.
@@ -156,7 +157,7 @@ var (
 
 	createRequirements = []Requirement{
 		{Action: policy.CreateBucket},
-		{Action: policy.PutBucketAcl, Headers: ACLHeaders},
+		{Action: policy.PutBucketAcl, Headers: ACLHeaders, when: whenStoringBucketACL},
 		{Action: policy.PutBucketOwnershipControls, Headers: []string{HeaderOwnership}},
 		{Action: policy.PutBucketObjectLockConfiguration, Headers: []string{HeaderLockEnabled}},
 	}

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"net/http"
 
+	"holdfast/api/s3/authz"
 	"holdfast/api/s3/params"
 	"holdfast/bucket/acl"
 	"holdfast/internal/kind"
@@ -86,11 +88,25 @@ func (s *Service) ObjectACL(ctx context.Context, bucket, bucketOwner string, inf
 	return l
 }
 
+// IgnoresACLs reports whether ACLs in requests to b are accepted and discarded. They must not be
+// stored, because they would take effect if ACLs were enabled later.
+func (s *Service) IgnoresACLs(b *object.BucketInfo) bool {
+	return s.cfg.IgnoreACLs && !s.Rules(b).ACLsEnabled()
+}
+
+// IgnoresNewBucketACL is like IgnoresACLs, but for a CreateBucket request with the headers h.
+func (s *Service) IgnoresNewBucketACL(h http.Header) bool {
+	return s.cfg.IgnoreACLs && cmp.Or(acl.Ownership(h.Get(authz.HeaderOwnership)), s.cfg.DefaultOwnership) == acl.Enforced
+}
+
 // NewObjectACL returns the ACL, including the owner, for an object that is written to b.
 func (s *Service) NewObjectACL(b *object.BucketInfo, h acl.Headers, writer acl.User) (*acl.List, error) {
 	r := s.Rules(b)
 	if h == (acl.Headers{Canned: "private"}) && !r.ACLsEnabled() && writer.ID == b.Owner {
 		h = acl.Headers{} // "private" is a no-op for the bucket owner, and some clients always send it
+	}
+	if s.IgnoresACLs(b) {
+		h = acl.Headers{}
 	}
 	l, err := r.Ownership.NewObjectACL(h, writer, s.ACLUser(b.Owner), grantees{s})
 	switch off := r.Ownership.CheckACLsEnabled(); {
@@ -102,7 +118,8 @@ func (s *Service) NewObjectACL(b *object.BucketInfo, h acl.Headers, writer acl.U
 	return l, r.Block.CheckACL(l)
 }
 
-// ParseACL parses and validates the ACL in the request's headers or body.
+// ParseACL parses and validates the ACL in the request's headers or body. It returns nil if the
+// ACL is valid but must be discarded; see IgnoresACLs.
 func (s *Service) ParseACL(b *object.BucketInfo, h acl.Headers, body string, target acl.Target, ownerID string) (list *acl.List, err error) {
 	r, owner := s.Rules(b), s.ACLUser(ownerID)
 	if err := h.CheckHeadersOrBody(body != ""); err != nil {
@@ -117,6 +134,9 @@ func (s *Service) ParseACL(b *object.BucketInfo, h acl.Headers, body string, tar
 	}
 	if err != nil {
 		return nil, err
+	}
+	if s.IgnoresACLs(b) {
+		return nil, nil
 	}
 	if err := r.Ownership.CheckACLsEnabled(); err != nil { // AWS reports errors in the ACL itself first
 		return nil, err
@@ -142,7 +162,7 @@ func (s *Service) getACL(_ context.Context, r *Request) ([]byte, error) {
 
 func (s *Service) onPutACL(_ context.Context, r *Request, _ xmlio.Writable, change *object.BucketChange) error {
 	l, err := s.ParseACL(r.Bucket, params.ACL(r.Header), r.Body, acl.Bucket, r.Bucket.Owner)
-	if err == nil {
+	if err == nil && l != nil {
 		change.Documents[SettingACL] = marshal(l)
 	}
 	return err

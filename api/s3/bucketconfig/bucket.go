@@ -58,6 +58,9 @@ func (s *Service) applyBucketACL(req *object.CreateBucketRequest, h http.Header,
 	if ownership != "" {
 		req.Documents[SettingOwnership], effective = marshal(ownership), ownership
 	}
+	if s.IgnoresNewBucketACL(h) {
+		return nil
+	}
 	l, err := params.ACL(h).ToACL(acl.Bucket, owner, owner, grantees{s})
 	switch {
 	case err != nil && effective == acl.Enforced:
@@ -88,13 +91,18 @@ func (s *Service) CreateBucket(ctx context.Context, req *object.CreateBucketRequ
 	return err
 }
 
-// applyConfiguration parses the CreateBucket body into req. A location constraint must match
-// the server's region.
+// acceptsRegion reports whether a document may specify region. An empty region is always accepted.
+func (s *Service) acceptsRegion(region string) bool {
+	return s.cfg.AnyRegion || region == "" || region == s.cfg.Region
+}
+
+// applyConfiguration parses the CreateBucket body into req. A location constraint is checked, but
+// does not affect the bucket's region.
 func (s *Service) applyConfiguration(req *object.CreateBucketRequest, doc xmlio.Doc) error {
 	for i, n := range doc.Children(0) {
 		switch n.Name {
 		case "LocationConstraint":
-			if n.Text != "" && n.Text != s.cfg.Region && (n.Text != "EU" || s.cfg.Region != "eu-west-1") {
+			if !s.acceptsRegion(n.Text) && (n.Text != "EU" || s.cfg.Region != "eu-west-1") {
 				return kind.WithDetails(s3err.Standard(kind.InvalidLocation), "LocationConstraint", n.Text)
 			}
 		case "Location", "Bucket":

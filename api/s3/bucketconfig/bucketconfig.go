@@ -40,6 +40,8 @@ type Config struct {
 	Targets          Targets
 	Replicas         Replicas
 	Region           string
+	AnyRegion        bool
+	IgnoreACLs       bool
 	DefaultOwnership acl.Ownership
 	KMSNames         kms.Names
 	BlockSSEC        bool
