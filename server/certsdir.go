@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"holdfast/internal/sysinfo"
 )
 
 // certsDir returns the directory for generated certificates and other state that is kept outside
@@ -32,7 +32,7 @@ func (c *Config) certsDir() string {
 		return beside
 	}
 	own := filepath.Join(state, "holdfast", strings.ReplaceAll(strings.Trim(first, "/"), "/", "-"), "certs") // one user may run several servers
-	if !hasCertificates(beside) && (hasCertificates(own) || !canWrite(beside)) {
+	if !hasCertificates(beside) && (hasCertificates(own) || sysinfo.CheckWritable(beside) != nil) {
 		return own
 	}
 	return beside
@@ -59,13 +59,15 @@ func hasCertificates(dir string) bool {
 	})
 }
 
-// canWrite reports whether this process can create files in dir. If dir does not exist, it reports
-// whether the process can create dir.
-func canWrite(dir string) bool { return checkWritable(dir) == nil }
-
-func checkWritable(dir string) error {
-	for !pathExists(dir) && dir != filepath.Dir(dir) {
-		dir = filepath.Dir(dir)
+// useReadOnlyCertificate serves the operator's certificate from a --certs-dir that is not writable,
+// as containers often mount it. The cluster file then goes to the default directory.
+func (c *Config) useReadOnlyCertificate() {
+	cert := filepath.Join(c.CertsDir, "public.crt")
+	// A directory with a cluster file was writable once, and its certificate may need renewal later.
+	if c.CertsDir == "" || c.TLSCert != "" || !pathExists(cert) || pathExists(filepath.Join(c.CertsDir, clusterFileName)) {
+		return
 	}
-	return unix.Faccessat(unix.AT_FDCWD, dir, unix.W_OK|unix.X_OK, unix.AT_EACCESS)
+	if sysinfo.CheckWritable(c.CertsDir) != nil {
+		c.TLSCert, c.TLSKey, c.CertsDir = cert, filepath.Join(c.CertsDir, "private.key"), ""
+	}
 }

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -89,5 +90,18 @@ func TestUnprivilegedUserStoresCertificatesInHome(t *testing.T) {
 	}
 	if got := cfg.certsDir(); got != atHome { // as root, which can write anywhere
 		t.Errorf("after a start as a plain user: %s, want %s", got, atHome)
+	}
+}
+
+func TestReadOnlyCertsDirSuppliesCertificate(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.WriteFile(filepath.Join(dir, "public.crt"), nil, 0o644), os.Chmod(filepath.Dir(dir), 0o755), os.Chmod(dir, 0o555)); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.Chmod(dir, 0o755) })
+	cfg := Config{CertsDir: dir}
+	runUnprivileged(t, cfg.useReadOnlyCertificate)
+	if cfg.TLSCert != filepath.Join(dir, "public.crt") || cfg.TLSKey != filepath.Join(dir, "private.key") || cfg.CertsDir != "" {
+		t.Errorf("certificate %q, key %q, directory %q", cfg.TLSCert, cfg.TLSKey, cfg.CertsDir)
 	}
 }

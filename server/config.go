@@ -228,6 +228,7 @@ func (c *Config) validate() error {
 		return err
 	}
 	c.readSmallLimitsEnv()
+	c.useReadOnlyCertificate()
 	c.Logger = cmp.Or(c.Logger, slog.New(slog.DiscardHandler))
 	if c.Version == "" {
 		c.Version = release.FullVersion()

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"holdfast/internal/plaintext"
+	"holdfast/internal/sysinfo"
 )
 
 // protectedHomeDirs lists the directories that the server cannot access when it runs under the
@@ -42,7 +43,7 @@ func permissionHelp(path string) string {
 	}
 	info, err := os.Stat(path)
 	switch {
-	case err == nil && info.IsDir() && isMountPoint(path) && (pathExists("/.dockerenv") || pathExists("/run/.containerenv")):
+	case err == nil && info.IsDir() && isMountPoint(path) && sysinfo.InContainer():
 		return fmt.Sprintf("the container runs as user %s and must own this volume, so run on the host: chown -R %s HOST-DIRECTORY", username, plaintext.ShellWord(strconv.Itoa(os.Geteuid()), "USER"))
 	case err == nil && !info.IsDir():
 		return fmt.Sprintf("the server runs as user %s and needs read access to the file: chown %s %s", username, plaintext.ShellWord(username, "USER"), plaintext.ShellWord(path, "PATH"))

@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/pki"
 	"holdfast/internal/plaintext"
 	"holdfast/internal/release"
+	"holdfast/internal/secret"
 	"holdfast/internal/sysinfo"
 )
 
@@ -36,7 +37,7 @@ func (s *server) condition() operations.Condition {
 	if shown, err := s.certificate.getCertificate(&tls.ClientHelloInfo{}); err == nil && shown.Leaf != nil {
 		c.Problems = append(c.Problems, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
-	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems())
+	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), passwordProblems(s.cfg.Root))
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }
@@ -59,6 +60,15 @@ func (s *server) exchangeProblems(ctx context.Context, accessStore *access.Store
 		l.Add(health.ReplicationRefused, health.Subject{}, "Run `holdfast admin upgrade finish`", "replicas from other clusters are not accepted until the upgrade is finished")
 	}
 	return l, err
+}
+
+// passwordProblems returns a problem if the root password is weak. It does not say why, because
+// administrators without root access can read the status.
+func passwordProblems(root secret.Root) (l health.List) {
+	if root.IsWeak() {
+		l.Add(health.PasswordWeak, health.Subject{}, "Set a random password and restart the node", "its root password is easy to guess")
+	}
+	return l
 }
 
 // rootDigest returns a value that is equal on all nodes that have the same root credentials. Each

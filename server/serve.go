@@ -114,6 +114,9 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	} else {
 		go coalesceTimersWhenIdle(ctx, cfg.Logger)
 	}
+	if cfg.Root.IsWeak() {
+		cfg.Logger.Warn("the root password is easy to guess; set a random one before you store real data")
+	}
 	cfg.findHungDirs()
 	if err := openKeyring(&cfg); err != nil {
 		return err

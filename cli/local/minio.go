@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/secret"
 )
 
-// This file lets the Holdfast image replace the MinIO image in an existing service definition.
+// This file handles MinIO's variables outside MinIO mode (see package miniomode).
 
 // MinIO's environment variables for the root credentials. Each has a variant with the suffix _FILE
 // that specifies a file instead.
@@ -21,15 +21,6 @@ const (
 	minioEnvPassword = "MINIO_ROOT_PASSWORD"
 )
 
-// TrimMinIOCommand removes the leading "minio" if args starts with "minio server". MinIO's image
-// accepts the command with or without the program name.
-func TrimMinIOCommand(args []string) []string {
-	if len(args) > 1 && args[0] == "minio" && args[1] == "server" {
-		return args[1:]
-	}
-	return args
-}
-
 // HasMinIOCredentials reports whether any of MinIO's variables for the root credentials is set.
 func HasMinIOCredentials() bool {
 	return os.Getenv(minioEnvUser)+os.Getenv(minioEnvUser+"_FILE")+
@@ -37,18 +28,18 @@ func HasMinIOCredentials() bool {
 }
 
 // loadMinIOCredentials returns the root credentials from MinIO's variables.
-func loadMinIOCredentials() (secret.Root, error) {
+func loadMinIOCredentials(allowWeak bool) (secret.Root, error) {
 	user, userErr := readMinIOVariable(minioEnvUser)
 	password, err := readMinIOVariable(minioEnvPassword)
 	if err := errors.Join(userErr, err); err != nil {
 		return secret.Root{}, err
 	}
-	if password == "minioadmin" {
-		return secret.Root{}, fmt.Errorf(`MinIO's default password is not accepted, because it is public; set %s to a different value, such as the output of "openssl rand -hex 20"`, minioEnvPassword)
-	}
 	root, err := secret.NewRoot(cmdline.Unquote(user), password)
 	if err != nil {
 		return secret.Root{}, fmt.Errorf("%w (in %s and %s)", err, minioEnvUser, minioEnvPassword)
+	}
+	if root.HasMinIODefault() && !allowWeak {
+		return secret.Root{}, fmt.Errorf(`MinIO's default password is not accepted, because it is public; set %s to a different value, such as the output of "openssl rand -hex 20"`, minioEnvPassword)
 	}
 	return root, nil
 }
@@ -92,8 +83,10 @@ var minioEnvAdvice = [][2]string{
 	{"MINIO_SITE_REGION", "set HOLDFAST_REGION instead"},
 	{"MINIO_DOMAIN", "set HOLDFAST_DOMAIN instead"},
 	{"MINIO_DEFAULT_BUCKETS", "set HOLDFAST_BUCKETS instead"},
-	{"MINIO_STORAGE_CLASS_", "set HOLDFAST_SCHEME before the first start"},
+	{"MINIO_STORAGE_CLASS_STANDARD", "set HOLDFAST_SCHEME before the first start"},
 	{"MINIO_PROMETHEUS_", "set HOLDFAST_METRICS_TOKEN_FILE and scrape /-/metrics"},
+	{"MINIO_API_CORS_ALLOW_ORIGIN", "set HOLDFAST_CORS_ORIGIN instead"},
+	{"MINIO_IDENTITY_LDAP_", "Holdfast cannot sign in LDAP users"},
 	{"MINIO_KMS_AUTO_ENCRYPTION", "set default encryption on each bucket"},
 	{"MINIO_KMS_", "use the built-in key service, or set HOLDFAST_VAULT_ADDRESS"},
 	{"MINIO_IDENTITY_OPENID_", "set HOLDFAST_OIDC_ISSUER and HOLDFAST_OIDC_CLIENT_ID instead"},

@@ -20,16 +20,21 @@ const (
 )
 
 // LoadServerCredentials returns the root credentials from the first source that is set: file,
-// Holdfast's variables, secretsDir, or MinIO's variables.
-func LoadServerCredentials(file, secretsDir string) (secret.Root, error) {
-	switch {
-	case file != "" || HasCredentialsInEnv():
-	case secretsDir != "":
+// Holdfast's variables, secretsDir, or MinIO's variables. It rejects a weak password, unless
+// allowWeak is set.
+func LoadServerCredentials(file, secretsDir string, allowWeak bool) (root secret.Root, err error) {
+	if file == "" && !HasCredentialsInEnv() && secretsDir != "" {
 		file = filepath.Join(secretsDir, CredentialsFileName)
-	case HasMinIOCredentials():
-		return loadMinIOCredentials()
 	}
-	return LoadRootCredentials(file)
+	if file == "" && !HasCredentialsInEnv() && HasMinIOCredentials() {
+		root, err = loadMinIOCredentials(allowWeak)
+	} else {
+		root, err = LoadRootCredentials(file)
+	}
+	if err == nil && !allowWeak {
+		err = root.CheckDistinct()
+	}
+	return root, err
 }
 
 // HasCredentialsInEnv reports whether the environment sets the root user or the root password.

@@ -82,7 +82,7 @@ func setUpCompose(w io.Writer, dir string) error {
 
 // printComposeEnv prints shell commands that export the endpoint and the root credentials.
 func printComposeEnv(w io.Writer, dir string) error {
-	root, err := local.LoadServerCredentials("", dir)
+	root, err := local.LoadServerCredentials("", dir, true)
 	if err != nil {
 		return err
 	}

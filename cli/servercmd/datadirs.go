@@ -22,7 +22,7 @@ func checkDataArgs(args, flagDirs []string) error {
 	for _, arg := range args {
 		switch {
 		case strings.Contains(arg, "://"):
-			return fmt.Errorf("%q is a URL, not a data directory; list only local directories, and connect the nodes with --join and --expect", arg)
+			return fmt.Errorf("%q is a URL, not a data directory; list only local directories, and connect the nodes with --join and --expect, or use --minio-compatible", arg)
 		case strings.IndexAny(arg, "/.~") != 0 && !cmdline.FileExists(arg):
 			return fmt.Errorf("unexpected argument %q; the path of a new data directory must start with / or ./", arg)
 		}
@@ -73,7 +73,7 @@ func expandDataDirs(paths []string) (expanded []string, err error) {
 	for _, d := range paths {
 		names := []string{d}
 		if home, err := cmdline.ExpandHome(d); err != nil || !cmdline.FileExists(home) {
-			if names, err = expandRanges(d); err != nil {
+			if names, err = cmdline.ExpandRanges(d); err != nil {
 				return nil, err
 			}
 		}
@@ -100,7 +100,12 @@ func checkNoMinIOData(dirs []string) error {
 			return fmt.Errorf(`%s contains MinIO's data (.minio.sys), which Holdfast cannot read in place. To move it:
   1. Keep MinIO running on this volume.
   2. Start Holdfast on a new, empty volume.
-  3. Copy the buckets and users with "holdfast admin import" (see docs/migrate.md)`, dir)
+  3. Copy the users and buckets (see docs/migrate.md):
+       holdfast admin import source add old --url http://MINIO:9000 --credentials-file old.env
+       holdfast admin import plan old
+       holdfast admin import users old
+       holdfast admin import start old
+       holdfast admin import switch old`, dir)
 		}
 	}
 	return nil

@@ -1,6 +1,7 @@
 package servercmd
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -155,10 +156,10 @@ func (f *devFlags) credentials() (root secret.Root, fromEnvironment bool, err er
 	user, password := local.CredentialsFromEnv()
 	if user != "" || password != "" {
 		root, err = secret.NewRoot(user, password)
-		return root, true, err
+		return root, true, cmp.Or(err, root.CheckDistinct())
 	}
 	root, _, err = secret.LoadOrCreateRoot(f.credentialsPath(), rand.Reader)
-	return root, false, err
+	return root, false, cmp.Or(err, root.CheckDistinct())
 }
 
 // localDialAddress returns the address that a local client should dial to reach the given listen

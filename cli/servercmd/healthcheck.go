@@ -1,12 +1,14 @@
 package servercmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"time"
 
@@ -32,7 +34,10 @@ credentials are required.
 
   live   The process is responding. If this check fails, restart the server.
   ready  The server is accepting requests. If only this check fails, do not restart the server:
-         it may be waiting for other nodes.`,
+         it may be waiting for other nodes.
+
+In a container, or if HOLDFAST_CERTS_DIR is set, the default address is that of the running server
+that has the same environment variables.`,
 		Example: `  holdfast health ready
   holdfast health live --address :9100`,
 		Args:      cobra.MatchAll(cobra.ExactArgs(1), cobra.OnlyValidArgs),
@@ -42,6 +47,9 @@ credentials are required.
 			own.AddFlag(cmd.Flags().Lookup("address"))
 			if err := cmdline.ApplyEnv(own); err != nil {
 				return err
+			}
+			if !cmd.Flags().Changed("address") {
+				address = cmp.Or(findServerAddress("/proc", os.Environ()), address)
 			}
 			return checkHealth(cmd.Context(), address, args[0])
 		},

@@ -15,7 +15,9 @@ import (
 
 	"holdfast/cli/cmdline"
 	"holdfast/cli/local"
+	"holdfast/cli/miniomode"
 	"holdfast/cluster/keyring"
+	"holdfast/internal/secret"
 	"holdfast/server"
 )
 
@@ -29,11 +31,18 @@ type serverFlags struct {
 	credentialsFile string
 	secretsDir      string
 	consoleAddress  string
+	allowWeak       bool
+	minioMode       bool
+	minio           miniomode.Result // zero unless minioMode is set
 }
 
 // NewServerCmd returns "holdfast server". The server reports the given version.
 func NewServerCmd(version string) *cobra.Command {
 	f := serverFlags{settings: settings{base: server.Config{Version: version}}}
+	return f.newCommand()
+}
+
+func (f *serverFlags) newCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "server [DIR...]",
 		Short: "Run a storage server",
@@ -50,6 +59,9 @@ Required settings:
 
 A new single server that has no cluster secret generates one, and stores it as generated.secret in
 every data directory. MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are accepted as root credentials.
+
+With --minio-compatible, or if the program is called minio, the server also accepts MinIO's other
+variables, its flags and its drive URLs, and is as lenient with requests as MinIO (docs/minio.md).
 
 HTTPS and HTTP share one port. Without --tls-cert and --tls-key, the server generates its own
 certificate. Clients must then trust its CA, which is ca.pem in --certs-dir. The "ready" log message
@@ -84,24 +96,60 @@ Durations: 30s, 15m, 12h, 7d.`,
 	cmdline.PathVar(flags, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
 	cmdline.PathVar(flags, &f.secretsDir, local.SecretsDirFlag, "", "`directory` with the files cluster.secret and credentials; each is used only if no other flag or variable sets it")
 	flags.StringVar(&f.consoleAddress, "console-address", "", "second listen `address` for clients, as in MinIO; turns on --console, which is also served at --address")
+	cmdline.BoolVar(flags, &f.allowWeak, "allow-weak-password", false, "accept a root password that equals the user name or is MinIO's default, with a warning")
+	cmdline.BoolVar(flags, &f.minioMode, miniomode.Flag, false, "accept MinIO's flags and variables, and the requests that MinIO accepts (default: on if the program is called minio)")
 	f.settings.bind(flags)
 	f.networkFlags.bind(flags)
 	return cmd
 }
 
-func (f *serverFlags) serve(cmd *cobra.Command, args []string) error {
+// load reads the settings from all sources, and builds the server's configuration.
+func (f *serverFlags) load(cmd *cobra.Command, args []string) (cfg server.Config, err error) {
 	settingsErr := f.applyEnvAndFile(cmd)
 	if errors.As(settingsErr, new(configFileError)) { // every setting in the file would be reported as missing
-		return listConfigErrors(settingsErr)
+		return cfg, listConfigErrors(settingsErr)
 	}
-	cfg, err := f.config(args)
-	if err := listConfigErrors(settingsErr, err); err != nil {
+	if f.minioMode {
+		if f.minio, err = miniomode.Apply(cmd.Context(), cmd.Flags(), args, os.Environ()); err != nil {
+			return cfg, listConfigErrors(settingsErr, err) // the other settings are incomplete
+		}
+		args, f.warnings = f.minio.Data, slices.Concat(f.minio.Warnings, local.EnvWarnings(cmd.Root(), f.minio.Unused, false))
+	}
+	cfg, err = f.config(args)
+	return cfg, listConfigErrors(settingsErr, err)
+}
+
+func (f *serverFlags) serve(cmd *cobra.Command, args []string) error {
+	cfg, err := f.load(cmd, args)
+	if err != nil {
 		return err
+	}
+	var ready func(server.Ready) error
+	if f.minioMode {
+		if ready, err = addBucketDirectories(&cfg); err != nil {
+			return err
+		}
 	}
 	// Certificate renewal tools send SIGHUP to request a reload. Ignore it, because the server
 	// reloads the certificate files automatically.
 	signal.Ignore(syscall.SIGHUP)
-	return server.Run(cmd.Context(), cfg, nil)
+	return server.Run(cmd.Context(), cfg, ready)
+}
+
+// addBucketDirectories makes the server create a bucket for each empty directory on its drives. The
+// returned function must be called when the server is ready.
+func addBucketDirectories(cfg *server.Config) (func(server.Ready) error, error) {
+	buckets, err := miniomode.TakeBucketDirectories(cfg.Data, slices.Concat(cfg.Data, cfg.Metadata, []string{cfg.CertsDir, cfg.Audit.Dir}))
+	cfg.Bootstrap.Buckets = append(cfg.Bootstrap.Buckets, buckets...)
+	return func(server.Ready) error {
+		if len(buckets) == 0 {
+			return nil
+		}
+		if err := miniomode.ForgetBucketDirectories(cfg.Data); err != nil {
+			cfg.Logger.Warn("cannot delete the directories that became buckets; the next start creates the buckets again", "error", err)
+		}
+		return nil
+	}, err
 }
 
 // config builds the server's configuration. The error joins all problems that were found.
@@ -130,8 +178,9 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	cfg.Rotational, err = parseDiskTypes(f.diskTypes, slices.Concat(cfg.Data, cfg.Metadata))
 	errs.Add(err)
 	warnAboutJoinedPaths(cfg.Data, cfg.Logger)
-	cfg.Root, err = local.LoadServerCredentials(f.credentialsFile, f.secretsDir)
+	cfg.Root, err = f.rootCredentials()
 	errs.Add(err)
+	cfg.Secret, cfg.Bootstrap.BucketPolicies = f.minio.Secret, f.minio.BucketPolicies
 	secretFile := f.secretFile
 	if secretFile == "" && os.Getenv(local.EnvSecret) == "" && f.secretsDir != "" {
 		secretFile = filepath.Join(f.secretsDir, local.SecretFileName)
@@ -144,6 +193,20 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 		errs.Add(err)
 	}
 	return cfg, errs.Join()
+}
+
+// rootCredentials returns the root credentials. Holdfast's own settings take precedence over MinIO's.
+func (f *serverFlags) rootCredentials() (secret.Root, error) {
+	switch root := f.minio.Root; {
+	case !f.minioMode || f.credentialsFile != "" || f.secretsDir != "" || local.HasCredentialsInEnv():
+		return local.LoadServerCredentials(f.credentialsFile, f.secretsDir, f.allowWeak)
+	case root.IsZero():
+		return root, errors.New("the root credentials are missing, and there is no default password; set MINIO_ROOT_USER and MINIO_ROOT_PASSWORD")
+	case root.IsWeak() && !f.allowWeak:
+		return root, errors.New("the root password is easy to guess; change it, or turn on --allow-weak-password")
+	default:
+		return root, nil
+	}
 }
 
 // checkConsoleAddress validates --console-address. In a cluster, its port must differ from the peer

@@ -11,6 +11,7 @@ import (
 
 	"holdfast/cli/cmdline"
 	"holdfast/cli/local"
+	"holdfast/cli/miniomode"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/keyfile"
 	"holdfast/internal/pki"
@@ -51,7 +52,9 @@ func (cli *CLI) loadCredentials() (sigv4.Credentials, error) {
 	if file == "" && os.Getenv(secret.EnvUser) == "" && os.Getenv(secret.EnvPassword) == "" {
 		awsCredentials := local.AWSCredentialsFromEnv()
 		hasAWSCredentials := awsCredentials.AccessKey != "" && awsCredentials.SecretKey != ""
-		inContainer := os.Getenv(cmdline.EnvName(local.SecretsDirFlag)) != "" || local.HasMinIOCredentials() // the server's container
+		secretsDir := os.Getenv(cmdline.EnvName(local.SecretsDirFlag))
+		inContainer := secretsDir != "" || local.HasMinIOCredentials() // the server's container
+		minio, minioErr := miniomode.Credentials(os.Environ())
 		switch {
 		case cmdline.FileExists(devCredentials):
 			file = devCredentials
@@ -61,9 +64,10 @@ func (cli *CLI) loadCredentials() (sigv4.Credentials, error) {
 			return awsCredentials, nil
 		case cmdline.FileExists(cli.Installed.credentials):
 			file, cli.usesPackageCredentials = cli.Installed.credentials, true
-		case inContainer:
-			root, err := local.LoadServerCredentials("", os.Getenv(cmdline.EnvName(local.SecretsDirFlag)))
-			return sigv4.Credentials{AccessKey: root.User, SecretKey: root.Password()}, err
+		case secretsDir != "":
+			file = filepath.Join(secretsDir, local.CredentialsFileName)
+		case !minio.IsZero() || minioErr != nil:
+			return sigv4.Credentials{AccessKey: minio.User, SecretKey: minio.Password()}, minioErr
 		default:
 			return sigv4.Credentials{}, fmt.Errorf("no credentials found; use --credentials-file or set %s and %s for root, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY for an administrator",
 				secret.EnvUser, secret.EnvPassword)

@@ -172,7 +172,7 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 	faults := faultsByCode()
 	// Packages server and targets find these problems, and have tests that raise them. Here they only pass through.
 	for _, code := range []health.Code{
-		health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed,
+		health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed, health.PasswordWeak,
 		health.TargetFailing, health.ReplicationDenied, health.ReplicationRefused,
 	} {
 		var found health.List

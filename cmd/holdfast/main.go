@@ -17,7 +17,7 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/keycmd"
-	"holdfast/cli/local"
+	"holdfast/cli/miniomode"
 	"holdfast/cli/offlinecmd"
 	"holdfast/cli/servercmd"
 )
@@ -28,12 +28,12 @@ func main() {
 	// Restore the default handler after the first signal, so that a second signal kills the process
 	// immediately.
 	context.AfterFunc(ctx, stop)
-	os.Exit(run(ctx, os.Args[1:], os.Stdout, servercmd.ErrorOutput()))
+	os.Exit(run(ctx, miniomode.ProgramArgs(os.Args), os.Stdout, servercmd.ErrorOutput()))
 }
 
 // run executes the command line args and returns the exit status.
 func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
-	args = local.TrimMinIOCommand(args)
+	args = miniomode.TranslateArgs(args)
 	root := newRootCmd()
 	root.SetArgs(args)
 	root.SetOut(stdout)

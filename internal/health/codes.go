@@ -17,6 +17,7 @@ const (
 	LimitTooLow         Code = "limit-too-low"
 	BootstrapFailed     Code = "bootstrap-failed"
 	CredentialsDiffer   Code = "credentials-differ"
+	PasswordWeak        Code = "password-weak"
 	VersionsDiffer      Code = "versions-differ"
 	UpgradePausesWrites Code = "upgrade-pauses-writes"
 )

@@ -15,7 +15,7 @@ func layers() [][]string {
 		{"cli/clustercmd"},
 		{"cli/bucketcmd", "cli/diagnosticcmd", "cli/exchangecmd", "cli/identitycmd", "cli/keycmd", "cli/offlinecmd", "cli/servercmd"},
 		{"cli/session"},
-		{"cli/local"},
+		{"cli/local", "cli/miniomode"},
 		{"cli/cmdline", "cli/display"},
 		{"server"},
 		{"internal/sim"},

@@ -6,13 +6,13 @@ import (
 	"strings"
 )
 
-// parseAssignment parses a NAME=value line. The returned name is empty for a blank line or a
+// ParseAssignment parses a NAME=value line. The returned name is empty for a blank line or a
 // comment. Errors never include the line.
 //
 // The syntax is that of a shell, so that a shell can source the same file. There are two
 // differences. Spaces are allowed around the equals sign, and variables are not expanded, because
 // passwords may contain dollar signs.
-func parseAssignment(line string) (name, value string, err error) {
+func ParseAssignment(line string) (name, value string, err error) {
 	line = strings.TrimSpace(line)
 	if line == "" || line[0] == '#' {
 		return "", "", nil

@@ -109,7 +109,7 @@ func FuzzRootFile(f *testing.F) {
 		f.Add(value)
 	}
 	f.Fuzz(func(t *testing.T, value string) {
-		_, got, err := parseAssignment(EnvPassword + "=" + value)
+		_, got, err := ParseAssignment(EnvPassword + "=" + value)
 		if err != nil && len(value) > 12 && strings.Contains(err.Error(), value) {
 			t.Fatalf("the error quotes %q", value)
 		}

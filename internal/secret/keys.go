@@ -32,7 +32,7 @@ func LoadKeys(path string) (accessKey, secretKey string, err error) {
 		if line = strings.TrimSpace(line); strings.HasPrefix(line, "[") { // profile header
 			continue
 		}
-		name, value, err := parseAssignment(line)
+		name, value, err := ParseAssignment(line)
 		if err != nil {
 			return "", "", fmt.Errorf("secret: %s line %d: %w", path, n, err)
 		}

@@ -34,7 +34,7 @@ type Root struct {
 	password redactedBytes
 }
 
-// NewRoot validates user-supplied root credentials.
+// NewRoot validates the format of user-supplied root credentials. See also Root.IsWeak.
 func NewRoot(user, password string) (Root, error) {
 	switch {
 	case user == "" || password == "":
@@ -45,8 +45,6 @@ func NewRoot(user, password string) (Root, error) {
 		return Root{}, fmt.Errorf("secret: the root password must have %d to %d characters", minPassword, maxPassword)
 	case strings.ContainsFunc(password, func(r rune) bool { return r <= ' ' || r > '~' }):
 		return Root{}, errors.New("secret: the root password must be printable ASCII without spaces")
-	case strings.EqualFold(user, password):
-		return Root{}, errors.New("secret: the root password must differ from the user name")
 	}
 	return Root{User: user, password: newRedactedBytes([]byte(password))}, nil
 }
@@ -74,6 +72,20 @@ func GenerateRoot(rand io.Reader) (Root, error) {
 // its owner.
 func (r Root) Password() string { return string(r.password.bytes()) }
 
+// CheckDistinct returns an error if the password equals the user name.
+func (r Root) CheckDistinct() error {
+	if !r.IsZero() && strings.EqualFold(r.User, r.Password()) {
+		return errors.New("secret: the root password must differ from the user name")
+	}
+	return nil
+}
+
+// HasMinIODefault reports whether the password is MinIO's default, which is public.
+func (r Root) HasMinIODefault() bool { return r.Password() == "minioadmin" }
+
+// IsWeak reports whether anybody can guess the password.
+func (r Root) IsWeak() bool { return r.CheckDistinct() != nil || r.HasMinIODefault() }
+
 // IsZero reports whether the credentials are unset.
 func (r Root) IsZero() bool { return r.User == "" }
 
@@ -88,7 +100,7 @@ func LoadRoot(path string) (Root, error) {
 	n := 0
 	for line := range strings.SplitSeq(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b)), "\n") {
 		n++
-		name, value, err := parseAssignment(line)
+		name, value, err := ParseAssignment(line)
 		switch {
 		case err != nil:
 			return Root{}, fmt.Errorf("secret: %s line %d: %w", path, n, err)

@@ -214,7 +214,7 @@ func TestNewRootValidation(t *testing.T) {
 	for _, c := range [][2]string{
 		{"", "longenough"}, {"user", ""}, {"us", "longenough"}, {"a/b", "longenough"}, {"a,b", "longenough"}, {"a b", "longenough"},
 		{"-ab", "longenough"}, {strings.Repeat("u", 129), "longenough"}, {"user", "short12"}, {"user", strings.Repeat("p", 129)},
-		{"user", "has a space"}, {"user", "tab\tinside"}, {"user", "line\nfeed1"}, {"user", "pässword1"}, {"minioadmin", "MinioAdmin"}, {"user\n", "longenough"},
+		{"user", "has a space"}, {"user", "tab\tinside"}, {"user", "line\nfeed1"}, {"user", "pässword1"}, {"user\n", "longenough"},
 	} {
 		r, err := secret.NewRoot(c[0], c[1])
 		if err == nil || !r.IsZero() {
@@ -226,6 +226,14 @@ func TestNewRootValidation(t *testing.T) {
 	for _, c := range [][2]string{{"AKIAIOSFODNN7EXAMPLE", "wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY"}, {"a.b_c@d+e-f", "12345678"}} {
 		if r, err := secret.NewRoot(c[0], c[1]); err != nil || r.User != c[0] || r.Password() != c[1] {
 			t.Errorf("%q: %v", c, err)
+		}
+	}
+}
+
+func TestWeakRootPasswords(t *testing.T) {
+	for c, want := range map[[2]string]bool{{"storage-admin", "Storage-Admin"}: true, {"admin", "minioadmin"}: true, {"minioadmin", "12345678"}: false} {
+		if r, err := secret.NewRoot(c[0], c[1]); err != nil || r.IsWeak() != want {
+			t.Errorf("%q: weak is %t, want %t; error: %v", c, r.IsWeak(), want, err)
 		}
 	}
 }

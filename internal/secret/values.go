@@ -21,7 +21,7 @@ func LoadValues(path string, names ...string) (map[string]string, error) {
 	n := 0
 	for line := range strings.SplitSeq(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(b)), "\n") {
 		n++
-		name, value, err := parseAssignment(strings.TrimSpace(line))
+		name, value, err := ParseAssignment(strings.TrimSpace(line))
 		name = strings.ToUpper(name)
 		_, twice := found[name]
 		switch {

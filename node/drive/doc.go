@@ -29,6 +29,7 @@
 //	*.damaged    a damaged database or Raft log that was set aside; later ones end in .damaged.2, and so on
 //	backup/      metadata backups
 //	probe        exists briefly while the disk is tested
+//	.holdfast/   in MinIO mode: the node's certificates, and directories that will become buckets
 //
 // # Startup
 //

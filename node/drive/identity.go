@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -114,6 +115,16 @@ func (d *Drive) RaiseFormat() error {
 // startFileName is the name of the file that the server writes to this drive each time it starts.
 const startFileName = "start.json"
 
+// NodeDirName is the name of a directory for a node's own files, if the node has no other place for
+// them than a drive.
+const NodeDirName = ".holdfast"
+
+// IsOwnDirectory reports whether a formatted drive may have a directory with this name.
+func IsOwnDirectory(name string) bool {
+	name, _, _ = strings.Cut(name, ".damaged")
+	return slices.Contains([]string{shardsName, blobsName, raftName, badgerName, "backup"}, name)
+}
+
 // IsAllowedBeforeFormat reports whether a file with this name may be present in a directory that is
 // about to be formatted as a drive.
 func IsAllowedBeforeFormat(name string) bool {
@@ -123,7 +134,7 @@ func IsAllowedBeforeFormat(name string) bool {
 	// These files belong to the node, not to the drive.
 	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
 	case "generated.secret", "generated.secret.new":
-	case vfs.ProbeName:
+	case vfs.ProbeName, NodeDirName:
 	case "certs": // the container image keeps certificates in /data/certs, and /data may be the drive
 	case startFileName, startFileName + ".new": // left if the drive was removed while the server was recording its start
 	default:

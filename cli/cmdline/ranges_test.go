@@ -1,4 +1,4 @@
-package servercmd
+package cmdline
 
 import (
 	"slices"
@@ -18,12 +18,12 @@ func TestExpandRanges(t *testing.T) {
 		{"/mnt/{one}", "/mnt/{one}"},
 		{"/mnt/{1...3", "/mnt/{1...3"},
 	} {
-		if got, err := expandRanges(c.path); err != nil || strings.Join(got, " ") != c.want {
-			t.Errorf("expandRanges(%s) = %q, %v", c.path, got, err)
+		if got, err := ExpandRanges(c.path); err != nil || strings.Join(got, " ") != c.want {
+			t.Errorf("ExpandRanges(%s) = %q, %v", c.path, got, err)
 		}
 	}
 	for _, bad := range []string{"/d{4...1}", "/d{1...}", "/d{...}", "/d{a...F}", "/d{1...a}", "/d{1...2000}", "/d{1...100}{1...100}", "/d{1...4294967297}", "/d{aa...ab}"} {
-		if got, err := expandRanges(bad); err == nil {
+		if got, err := ExpandRanges(bad); err == nil {
 			t.Errorf("invalid range %s expanded to %d directories", bad, len(got))
 		}
 	}
@@ -34,7 +34,7 @@ func TestExpandRanges(t *testing.T) {
 func TestExpandRangesIsBounded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		path := rapid.StringMatching(`(/?[a-c0-9]{0,2}(\{[0-9a-c]{0,3}\.{1,4}[0-9a-c]{0,3}\})?){0,3}`).Draw(t, "path")
-		got, err := expandRanges(path)
+		got, err := ExpandRanges(path)
 		if err != nil {
 			return
 		}

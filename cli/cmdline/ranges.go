@@ -1,4 +1,4 @@
-package servercmd
+package cmdline
 
 import (
 	"fmt"
@@ -10,10 +10,10 @@ import (
 // limit is higher than the number of drives in any real machine.
 const maxExpandedPaths = 1024
 
-// expandRanges expands MinIO-style ranges, so that /mnt/disk{1...4} yields four paths. The bounds
+// ExpandRanges expands MinIO-style ranges, so that /mnt/disk{1...4} yields four paths. The bounds
 // are numbers or single letters. Numbers are zero-padded if the lower bound has a leading zero. The
 // shell form {1..4} is also accepted, and a path may contain several ranges.
-func expandRanges(path string) ([]string, error) {
+func ExpandRanges(path string) ([]string, error) {
 	before, rest, ok := strings.Cut(path, "{")
 	text, after, closed := strings.Cut(rest, "}")
 	if !ok || !closed || !strings.Contains(text, "..") {
@@ -27,7 +27,7 @@ func expandRanges(path string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("{%s} in %q: %w", text, path, err)
 	}
-	ends, err := expandRanges(after)
+	ends, err := ExpandRanges(after)
 	if err != nil {
 		return nil, err
 	}

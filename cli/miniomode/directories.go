@@ -1,0 +1,89 @@
+package miniomode
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/api/s3/params"
+	"holdfast/cli/cmdline"
+	"holdfast/node/drive"
+)
+
+// pendingDir returns the directory that holds a drive's bucket directories until the buckets exist.
+func pendingDir(driveDir string) string { return filepath.Join(driveDir, drive.NodeDirName, "buckets") }
+
+// TakeBucketDirectories returns the names of the empty directories on the drives, which are buckets
+// in MinIO. It moves them aside, so that the drives can be formatted. Later calls return them again
+// until ForgetBucketDirectories is called. Directories that contain a path in inUse are left alone.
+func TakeBucketDirectories(drives, inUse []string) (buckets []string, err error) {
+	if !mayHaveBuckets(drives) {
+		return nil, nil
+	}
+	for _, dir := range drives {
+		for _, name := range findBucketDirectories(dir, inUse) {
+			err := os.MkdirAll(filepath.Join(pendingDir(dir), name), 0o700)
+			if err == nil {
+				err = os.Remove(filepath.Join(dir, name))
+			}
+			if err != nil && !isFormatted(dir) { // otherwise the directory does no harm
+				return nil, fmt.Errorf("cannot replace a directory with a bucket: %w; remove the directory, and set MINIO_DEFAULT_BUCKETS=%s", err, name)
+			}
+		}
+		pending, _ := os.ReadDir(pendingDir(dir)) // the server reports an unreadable drive
+		for _, e := range pending {
+			buckets = append(buckets, e.Name())
+		}
+	}
+	slices.Sort(buckets)
+	return slices.Compact(buckets), nil
+}
+
+// ForgetBucketDirectories deletes the directories that TakeBucketDirectories has moved aside.
+func ForgetBucketDirectories(drives []string) error {
+	var errs cmdline.ErrorList
+	for _, dir := range drives {
+		errs.Add(os.RemoveAll(pendingDir(dir)))
+	}
+	return errs.Join()
+}
+
+// mayHaveBuckets reports whether the drives are worth listing. An existing server with several
+// drives must start even if listing one of them would hang.
+func mayHaveBuckets(drives []string) bool {
+	return len(drives) == 1 || !slices.ContainsFunc(drives, isFormatted)
+}
+
+func isFormatted(dir string) bool { return cmdline.FileExists(filepath.Join(dir, "drive.json")) }
+
+// findBucketDirectories returns nothing for a directory that the server will refuse to format.
+func findBucketDirectories(dir string, inUse []string) (names []string) {
+	entries, _ := os.ReadDir(dir) // the server reports an unreadable drive
+	formatted := isFormatted(dir)
+	for _, e := range entries {
+		path := filepath.Join(dir, e.Name())
+		switch {
+		case slices.ContainsFunc(inUse, func(p string) bool { return strings.HasPrefix(filepath.Clean(p)+"/", path+"/") }):
+		case formatted && drive.IsOwnDirectory(e.Name()):
+		case e.IsDir() && params.ValidBucketName(e.Name()) && isEmpty(path):
+			names = append(names, e.Name())
+		case !formatted && !drive.IsAllowedBeforeFormat(e.Name()):
+			return nil
+		}
+	}
+	return names
+}
+
+func isEmpty(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = f.ReadDir(1)
+	return errors.Is(err, io.EOF)
+}

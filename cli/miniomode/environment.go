@@ -1,0 +1,158 @@
+package miniomode
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"holdfast/cli/cmdline"
+	"holdfast/internal/plaintext"
+	"holdfast/internal/secret"
+)
+
+// maxFileSize is the maximum size, in bytes, of a file that a variable names.
+const maxFileSize = 1 << 20
+
+// An environment holds the variables that are not empty, and records which of them were read.
+type environment struct {
+	values map[string]string
+	used   map[string]bool
+	errs   cmdline.ErrorList
+}
+
+// newEnvironment parses environ, which has the format of os.Environ. As in MinIO, the file in
+// MINIO_CONFIG_ENV_FILE overrides it.
+func newEnvironment(environ []string) *environment {
+	e := &environment{values: map[string]string{}, used: map[string]bool{}}
+	for _, v := range environ {
+		name, value, _ := strings.Cut(v, "=")
+		e.put(name, value)
+	}
+	const fileVariable = "MINIO_CONFIG_ENV_FILE"
+	text, _ := e.readFile(fileVariable)
+	for n, line := range strings.Split(text, "\n") {
+		if name, value, err := secret.ParseAssignment(line); err != nil {
+			e.errs.Add(fmt.Errorf("%s, line %d: %w", fileVariable, n+1, err))
+		} else if strings.HasPrefix(name, "MINIO_") {
+			e.put(name, value)
+		}
+	}
+	return e
+}
+
+func (e *environment) put(name, value string) {
+	if e.values[name] = strings.TrimSpace(value); e.values[name] == "" {
+		delete(e.values, name)
+	}
+}
+
+// readFile returns the content of the file that the variable names. The file may be missing,
+// because MinIO's image names files that need not exist. A relative name refers to the Docker
+// secret with that name, if there is one.
+func (e *environment) readFile(variable string) (text string, found bool) {
+	path := cmdline.Unquote(e.values[variable])
+	if e.used[variable] = true; path == "" {
+		return "", false
+	}
+	if mounted := filepath.Join("/run/secrets", path); !filepath.IsAbs(path) && cmdline.FileExists(mounted) {
+		path = mounted
+	}
+	b, err := plaintext.ReadFile(path, maxFileSize)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		e.errs.Add(fmt.Errorf("%s: %w", variable, err))
+	}
+	return strings.TrimSpace(string(b)), err == nil
+}
+
+// raw returns the content of the file in the variable's _FILE variant, or else its value.
+func (e *environment) raw(name string) string {
+	e.used[name] = true
+	if text, found := e.readFile(name + "_FILE"); found && text != "" {
+		return text
+	}
+	return e.values[name]
+}
+
+// first returns the name and the unquoted value of the first variable that is set. All of them
+// count as read.
+func (e *environment) first(names ...string) (name, value string) {
+	for _, n := range names {
+		if v := cmdline.Unquote(e.raw(n)); value == "" && v != "" {
+			name, value = n, v
+		}
+	}
+	return name, value
+}
+
+// get returns the unquoted value of a variable.
+func (e *environment) get(name string) string {
+	_, value := e.first(name)
+	return value
+}
+
+// isOn returns the value of a boolean variable, or unset if it has none.
+func (e *environment) isOn(name string, unset bool) bool {
+	switch text := strings.ToLower(e.get(name)); text {
+	case "":
+		return unset
+	case "enable", "enabled", "disable", "disabled":
+		return text[0] == 'e'
+	default:
+		on, err := cmdline.ParseBool(text)
+		if err != nil {
+			e.errs.Add(fmt.Errorf("%s must be on or off", name))
+			return unset
+		}
+		return on
+	}
+}
+
+// withPrefix returns the sorted names of the variables that start with one of the prefixes.
+func (e *environment) withPrefix(prefixes ...string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(e.values)), func(name string) bool {
+		return !slices.ContainsFunc(prefixes, func(p string) bool { return strings.HasPrefix(name, p) })
+	})
+}
+
+// unused returns the variables that were not read, in the format of os.Environ.
+func (e *environment) unused() (environ []string) {
+	for name, value := range e.values {
+		if !e.used[name] {
+			environ = append(environ, name+"="+value)
+		}
+	}
+	return environ
+}
+
+// root returns the root credentials, or the zero value if no variable sets them. It does not
+// check the strength of the password.
+func (e *environment) root() (secret.Root, error) {
+	var root secret.Root
+	var err error
+	// The first complete pair counts, as in MinIO.
+	for _, pair := range [][2]string{{"MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"}, {"MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"}} {
+		user, password := e.get(pair[0]), e.raw(pair[1])
+		switch {
+		case !root.IsZero() || user+password == "":
+		case user == "" || password == "":
+			err = fmt.Errorf("the root credentials are incomplete: set both %s and %s", pair[0], pair[1])
+		default:
+			if root, err = secret.NewRoot(user, password); err != nil {
+				return root, fmt.Errorf("%w (in %s and %s)", err, pair[0], pair[1])
+			}
+		}
+	}
+	return root, err
+}
+
+// Credentials returns the root credentials that a server in the mode reads from environ, or the
+// zero value if there are none.
+func Credentials(environ []string) (secret.Root, error) {
+	e := newEnvironment(environ)
+	root, err := e.root()
+	return root, errors.Join(e.errs.Join(), err)
+}

@@ -1,0 +1,229 @@
+package miniomode
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cluster/keyring"
+	"holdfast/internal/secret"
+	"holdfast/internal/sysinfo"
+	"holdfast/node/drive"
+)
+
+// Result holds the settings that have no flag.
+type Result struct {
+	// Data lists the local data directories. It replaces the arguments of the command.
+	Data []string
+	// Root holds the root credentials. It is zero if MinIO's variables do not set them.
+	Root secret.Root
+	// Secret is the cluster secret to use if none is configured. It may be zero.
+	Secret secret.Cluster
+	// BucketPolicies maps names in --buckets to the anonymous access that a new bucket gets.
+	BucketPolicies map[string]string
+	// Unused lists the variables that had no effect, in the format of os.Environ.
+	Unused []string
+	// Warnings describes the settings that take effect differently than in MinIO.
+	Warnings []string
+}
+
+// A translation holds the state of one call to Apply.
+type translation struct {
+	Result
+	*environment
+	flags *pflag.FlagSet
+}
+
+// Apply sets those flags of "holdfast server" that are not set yet, from MinIO's variables in environ
+// and the command's arguments. The error joins all problems that were found.
+func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (Result, error) {
+	t := &translation{environment: newEnvironment(environ), flags: flags}
+	root, err := t.root()
+	t.Root = root
+	t.errs.Add(err)
+	t.applyAddress()
+	t.applyDrives(ctx, args)
+	t.applyCertificates()
+	t.applyLeniency()
+	t.applyConsole()
+	t.applyBuckets()
+	t.applyOpenID()
+	t.applyMasterKey()
+	t.checkUnsupported()
+	t.Unused = t.unused()
+	return t.Result, t.errs.Join()
+}
+
+// ApplyAddress is like Apply, but sets only --address.
+func ApplyAddress(flags *pflag.FlagSet, environ []string) error {
+	t := &translation{environment: newEnvironment(environ), flags: flags}
+	t.applyAddress()
+	return t.errs.Join()
+}
+
+// value returns the current value of a flag.
+func (t *translation) value(flag string) string { return t.flags.Lookup(flag).Value.String() }
+
+// set gives a flag the values that are not empty, unless the flag is already set. Errors name the
+// source of the values.
+func (t *translation) set(flag, source string, values ...string) {
+	if t.flags.Changed(flag) {
+		return
+	}
+	for _, v := range values {
+		if v == "" {
+			continue
+		}
+		if err := cmdline.SetFlag(t.flags, flag, v); err != nil {
+			t.errs.Add(fmt.Errorf("%s: %w", source, err))
+		}
+	}
+}
+
+// setFrom sets a flag from the first of the variables that is set.
+func (t *translation) setFrom(flag string, variables ...string) {
+	name, value := t.first(variables...)
+	t.set(flag, name, value)
+}
+
+func (t *translation) enable(flags ...string) {
+	for _, flag := range flags {
+		t.set(flag, "--"+Flag, "true")
+	}
+}
+
+func (t *translation) warnf(format string, args ...any) {
+	t.Warnings = append(t.Warnings, fmt.Sprintf(format, args...))
+}
+
+func (t *translation) applyAddress() { t.setFrom("address", "MINIO_ADDRESS", "MINIO_API_PORT_NUMBER") }
+
+// applyLeniency accepts the requests that MinIO accepts and AWS rejects.
+func (t *translation) applyLeniency() {
+	t.enable("ignore-acls", "placeholder-roles", "post-signature-v2", "allow-weak-password")
+	if t.value("tls-cert") == "" { // MinIO serves either HTTP or HTTPS
+		t.enable("secrets-over-http")
+	}
+	t.setFrom("region", "MINIO_SITE_REGION", "MINIO_REGION", "MINIO_REGION_NAME")
+	if !t.flags.Changed("region") {
+		t.enable("any-region")
+	}
+	t.setFrom("domain", "MINIO_DOMAIN")
+	const origins = "MINIO_API_CORS_ALLOW_ORIGIN"
+	t.set("cors-origin", origins, cmp.Or(t.get(origins), "*"))
+}
+
+func (t *translation) applyConsole() {
+	t.setFrom("console-address", "MINIO_CONSOLE_ADDRESS")
+	if port := t.get("MINIO_CONSOLE_PORT_NUMBER"); port != "" {
+		t.set("console-address", "MINIO_CONSOLE_PORT_NUMBER", ":"+port)
+	}
+	if t.isOn("MINIO_BROWSER", true) {
+		t.enable("console")
+	} else {
+		t.errs.Add(t.flags.Set("console-address", "")) // it would turn the console on
+	}
+}
+
+// applyBuckets applies Bitnami's list of buckets, whose items have the form NAME[:POLICY].
+func (t *translation) applyBuckets() {
+	const variable = "MINIO_DEFAULT_BUCKETS"
+	t.BucketPolicies = map[string]string{}
+	for _, item := range cmdline.SplitHosts([]string{t.get(variable)}) {
+		name, policy, _ := strings.Cut(item, ":")
+		t.errs.Add(t.flags.Set("buckets", name))
+		switch policy {
+		case "", "none", "private":
+		case "download", "upload", "public":
+			t.BucketPolicies[name] = policy
+		default:
+			t.warnf("%s: bucket %q stays private, because its policy is not none, download, upload or public", variable, name)
+		}
+	}
+}
+
+// applyCertificates finds the operator's certificate where MinIO would, and chooses the directory
+// for generated certificates.
+func (t *translation) applyCertificates() {
+	dir := t.value("certs-dir")
+	_, scheme := t.first("MINIO_SCHEME")
+	bitnamiDir := cmp.Or(t.get("MINIO_CERTS_DIR"), "/certs")
+	search := dir
+	if home, err := os.UserHomeDir(); dir == "" && strings.EqualFold(scheme, "https") {
+		search = bitnamiDir
+	} else if dir == "" && err == nil {
+		search = filepath.Join(home, ".minio", "certs")
+	}
+	// A directory with ca.pem holds the certificate that Holdfast has issued and must renew.
+	if hasCertificate(search) && (dir == "" || !cmdline.FileExists(filepath.Join(dir, "ca.pem"))) && t.value("tls-cert") == "" {
+		t.set("tls-cert", search, filepath.Join(search, "public.crt"))
+		t.set("tls-key", search, filepath.Join(search, "private.key"))
+		t.errs.Add(t.flags.Set("certs-dir", "")) // MinIO does not write to the directory
+		dir = ""
+	}
+	// In a container, the default directory next to the first drive is temporary and may be read-only.
+	// With several drives it is still the better choice, because the first drive may fail.
+	if dir == "" && len(t.Data) > 0 && sysinfo.InContainer() && (len(t.Data) == 1 || sysinfo.CheckWritable(filepath.Dir(t.Data[0])) != nil) {
+		t.errs.Add(t.flags.Set("certs-dir", filepath.Join(t.Data[0], drive.NodeDirName, "certs")))
+	}
+}
+
+func hasCertificate(dir string) bool {
+	return dir != "" && cmdline.FileExists(filepath.Join(dir, "public.crt"))
+}
+
+// applyOpenID applies the settings of one OpenID Connect provider. MinIO distinguishes providers by
+// a suffix of the variables.
+func (t *translation) applyOpenID() {
+	const prefix = "MINIO_IDENTITY_OPENID_"
+	for _, urlVariable := range t.withPrefix(prefix + "CONFIG_URL") {
+		suffix := strings.TrimSuffix(strings.TrimPrefix(urlVariable, prefix+"CONFIG_URL"), "_FILE")
+		name := func(setting string) string { return prefix + setting + suffix }
+		if !t.isOn(name("ENABLE"), true) {
+			continue
+		}
+		if t.flags.Changed("oidc-issuer") {
+			t.used[urlVariable] = true
+			t.warnf("%s is ignored, because Holdfast has one provider for sign-in; add others with \"holdfast admin oidc add\"", urlVariable)
+			continue
+		}
+		t.setFrom("oidc-issuer", name("CONFIG_URL"))
+		t.setFrom("oidc-client-id", name("CLIENT_ID"))
+		t.setFrom("oidc-scope", name("SCOPES"))
+		if t.get(name("ROLE_POLICY")) != "" { // MinIO then ignores the claim, which may not be trustworthy
+			t.warnf("%s is ignored, so users of the provider have no permissions; create a role and set HOLDFAST_OIDC_ROLE", name("ROLE_POLICY"))
+		} else {
+			t.set("oidc-policy-claim", name("CLAIM_NAME"), t.get(name("CLAIM_PREFIX"))+cmp.Or(t.get(name("CLAIM_NAME")), "policy"))
+		}
+		if t.get(name("CLIENT_SECRET")) != "" {
+			t.warnf("%s is ignored; to sign in to the console, register Holdfast as a public client", name("CLIENT_SECRET"))
+		}
+		t.first(name("DISPLAY_NAME"), name("COMMENT"), name("REDIRECT_URI"), name("REDIRECT_URI_DYNAMIC"))
+	}
+}
+
+// applyMasterKey makes MinIO's static master key the cluster secret of a single server. As in MinIO,
+// a stolen drive then does not reveal encrypted objects. A cluster needs its own secret, because that
+// secret also authenticates the nodes, and many setups use a master key from a public example.
+func (t *translation) applyMasterKey() {
+	const variable = "MINIO_KMS_SECRET_KEY"
+	_, key, _ := strings.Cut(t.get(variable), ":")
+	if t.values[variable]+key == "" || t.flags.Changed("join") {
+		return
+	}
+	if slices.ContainsFunc(t.Data, func(dir string) bool { return cmdline.FileExists(filepath.Join(dir, keyring.SecretFileName)) }) {
+		t.warnf("%s is ignored, because the drives already have a generated cluster secret", variable)
+		return
+	}
+	var err error
+	if t.Secret, err = secret.Parse(key); err != nil {
+		t.errs.Add(fmt.Errorf("%s must be NAME:KEY, where KEY is the output of \"openssl rand -base64 32\"", variable))
+	}
+}
