@@ -9,6 +9,7 @@ import (
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 	"holdfast/identity/access"
+	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
 	"holdfast/meta/fsm"
 	"holdfast/object"
@@ -27,6 +28,7 @@ func (s *server) newEventDelivery(
 	eventTargets, err = targets.New(targets.Config{
 		Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: accessStore, Secret: s.cfg.root,
 		CanDecrypt: newDecryptCheck(accessStore, names), CheckAuthor: checkAuthor, Region: s.cfg.Region, Logger: s.cfg.Logger,
+		Level: func() release.Level { return s.directory.View().Level },
 	})
 	if err != nil {
 		return nil, nil, err

@@ -8,15 +8,25 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/bucket/notification"
 	"holdfast/proto/metapb"
 )
 
-// fakeTargets provides two targets: "hook", which works, and "dead", which fails.
-type fakeTargets struct{ tested []string }
-
-func (f *fakeTargets) Known(_ context.Context, name string) (bool, error) {
-	return name == "hook" || name == "dead", nil
+// fakeTargets provides the targets "hook", which works, and "dead", which fails. Targets whose
+// names start with "minio" use MinIO's format.
+type fakeTargets struct {
+	tested    []string
+	upgrading bool
 }
+
+func (f *fakeTargets) Resolve(_ context.Context, name, _ string) (notification.Destination, error) {
+	if minio := strings.HasPrefix(name, "minio"); minio || name == "hook" || name == "dead" {
+		return notification.Destination{Name: name, MinIO: minio}, nil
+	}
+	return notification.Destination{}, nil
+}
+
+func (f *fakeTargets) SupportsMinIORules() bool { return !f.upgrading }
 
 func (*fakeTargets) Permit(_ context.Context, _, account, _ string) error {
 	return allowOnlyRootAccount(account)
@@ -126,5 +136,68 @@ func TestNotificationTargetsAreTested(t *testing.T) {
 	b.wantStatus(200, put("<NotificationConfiguration/>"))
 	if got := b.wantStatus(200, b.do("GET", "/docs?notification", "")); strings.Contains(got.body, "Queue") {
 		t.Error(got.body)
+	}
+}
+
+// mcRules returns a configuration as mc writes it. Each rule has the form "TARGET SUFFIX".
+func mcRules(event string, rules ...string) string {
+	doc := "<NotificationConfiguration>"
+	for _, rule := range rules {
+		target, suffix, _ := strings.Cut(rule, " ")
+		doc += "<QueueConfiguration><Queue>arn:minio:sqs::" + target + ":webhook</Queue><Event>" + event + "</Event>" +
+			"<Filter><S3Key><FilterRule><Name>suffix</Name><Value>" + suffix + "</Value></FilterRule></S3Key></Filter></QueueConfiguration>"
+	}
+	return doc + "</NotificationConfiguration>"
+}
+
+func TestRulesFollowTheFormatOfTheirTarget(t *testing.T) {
+	targets := &fakeTargets{}
+	b := newTestServer(t, withTargets(targets)).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs?notification", mcRules("s3:ObjectCreated:*", "minio1 .*", "minio1 .jpg", "minio2", "hook .*")))
+	if want := []string{"hook for docs"}; !slices.Equal(targets.tested, want) {
+		t.Errorf("tested %q, want %q", targets.tested, want)
+	}
+	// Clients change a configuration by sending back the document that they read.
+	b.wantStatus(200, b.do("PUT", "/docs?notification", b.wantStatus(200, b.do("GET", "/docs?notification", "")).body))
+	for key, want := range map[string]string{"a.jpg": "minio1 minio2", "a": "minio2", "a.*": "minio1 minio2 hook"} {
+		b.engine.announced = nil
+		b.wantStatus(200, b.do("PUT", "/docs/"+key, "x"))
+		var got []string
+		for _, s := range b.engine.announced[0].o.Subscribers {
+			got = append(got, s.Target)
+		}
+		if strings.Join(got, " ") != want {
+			t.Errorf("%s goes to %q, want %q", key, got, want)
+		}
+	}
+}
+
+func TestMinIORulesAreValidated(t *testing.T) {
+	const created, removed, repeated = "s3:ObjectCreated:*", "s3:ObjectRemoved:*", "filtering rule defined with overlapping prefixes"
+	for _, row := range []struct {
+		upgrading    bool
+		doc, message string
+	}{
+		{false, mcRules(created, "minio1 a", "minio1 a"), repeated},
+		{false, mcRules(created, "hook a", "hook a"), repeated},
+		{false, mcRules(created, "hook a", "dead a"), "ambiguously defined"},
+		{false, mcRules(created, "minio1", "minio2", "minio3", "minio4"), ""},
+		{false, mcRules(removed, "minio1", "minio2", "minio3", "minio4"), "at most 6 targets"},
+		{false, mcRules(removed, "minio1", "minio2 a", "minio3 b", "minio4 c"), ""},
+		{false, strings.Replace(mcRules(created, "minio1"), "sqs::", "sqs:eu-west-1:", 1), ""},
+		{true, mcRules(created, "minio1 a", "minio1 a"), repeated},
+		{true, mcRules(created, "minio1 .*"), "upgrade is finished"},
+		{true, mcRules(created, "minio1", "minio2"), "upgrade is finished"},
+		{true, mcRules(created, "minio1 a", "minio2 b"), ""},
+	} {
+		b := newTestServer(t, withTargets(&fakeTargets{upgrading: row.upgrading})).createDocsBucket()
+		r := b.do("PUT", "/docs?notification", row.doc)
+		if (r.StatusCode == 200) != (row.message == "") || !strings.Contains(r.body, row.message) {
+			t.Errorf("%s: %d %s, want %q", row.doc, r.StatusCode, r.body, row.message)
+		}
+		stored, err := b.engine.HeadBucket(t.Context(), "docs")
+		if err != nil || row.upgrading && strings.Contains(string(stored.Documents["notification"]), "MinIOTarget") {
+			t.Errorf("older nodes cannot parse %s: %v", stored.Documents["notification"], err)
+		}
 	}
 }

@@ -4,6 +4,7 @@ package notification
 
 import (
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -27,10 +28,14 @@ type Rule struct {
 	ID     string // unique, never empty
 	Kind   Kind
 	ARN    string // as written in the document
-	Target string // the target name from the ARN
+	Target string // the target name from the ARN, or from BindMinIO
 	Events []string
 	// Filters holds the prefix and suffix filters in document order.
 	Filters []Filter
+
+	generatedID bool           // the document had no ID for the rule
+	minio       bool           // set by BindMinIO
+	pattern     *regexp.Regexp // nil unless minio is set and a filter has wildcards
 }
 
 // Kind is the AWS destination type of a rule. It does not affect delivery: a rule of any kind can
@@ -81,19 +86,23 @@ func (f *Filter) matches(key string) bool {
 	})
 }
 
-// Match returns the rule that matches the event and key, or nil if there is none. At most one rule
-// can match. The event name must be given without the "s3:" prefix.
-func (c *Config) Match(event, key string) *Rule {
+// Match returns the first matching rule for each target that subscribes to the event and key. The
+// event name must be given without the "s3:" prefix.
+func (c *Config) Match(event, key string) (rules []*Rule) {
 	if c == nil || event == "" {
 		return nil
 	}
 	for i := range c.Rules {
 		r := &c.Rules[i]
-		if r.matchesEvent(event) && !slices.ContainsFunc(r.Filters, func(f Filter) bool { return !f.matches(key) }) {
-			return r
+		if r.matchesEvent(event) && r.matchesKey(key) && !slices.ContainsFunc(rules, func(other *Rule) bool { return other.Target == r.Target }) {
+			rules = append(rules, r)
 		}
 	}
-	return nil
+	return rules
+}
+
+func (r *Rule) matchesKey(key string) bool {
+	return !slices.ContainsFunc(r.Filters, func(f Filter) bool { return !f.matches(key) }) || r.pattern != nil && r.pattern.MatchString(key)
 }
 
 // matchesEvent reports whether the rule subscribes to the given event.
@@ -126,6 +135,9 @@ func (r *Rule) WriteXML(x *xmlio.Writer) {
 	x.Open(names.config)
 	x.Elem("Id", r.ID)
 	x.Elem(names.arn, r.ARN)
+	if r.minio {
+		x.Elem(elementMinIOTarget, r.Target)
+	}
 	x.Elems("Event", r.Events)
 	if len(r.Filters) > 0 {
 		x.Open("Filter")

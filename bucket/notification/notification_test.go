@@ -1,6 +1,7 @@
 package notification
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -62,7 +63,7 @@ func TestMatchByEventAndFilter(t *testing.T) {
 		{"", "docs/a", -1},
 	} {
 		got := c.Match(row.event, row.key)
-		if row.want < 0 && got != nil || row.want >= 0 && got != &c.Rules[row.want] {
+		if row.want < 0 && got != nil || row.want >= 0 && !slices.Equal(got, []*Rule{&c.Rules[row.want]}) {
 			t.Errorf("%s of %q: %v, want rule %d", row.event, row.key, got, row.want)
 		}
 	}
@@ -128,7 +129,37 @@ func TestParseAcceptsDisjointRules(t *testing.T) {
 	mustParse(t, config(queueRule("s3:ObjectCreated:*", "suffix=.jpg")+queueRule("s3:ObjectCreated:*", "suffix=.png")))
 }
 
-// FuzzConfig checks that a document has one canonical form, and that no event matches two rules.
+func TestWildcardsMatchOnlyInBoundRules(t *testing.T) {
+	for _, row := range []struct {
+		prefix, suffix, key string
+		want                bool
+	}{
+		{"", ".*", "a.jpg", true},
+		{"", ".*", "ajpg", false},
+		{"*", "", "a\nb", true},
+		{"a*b", "", "a/x/bc", true},
+		{"a*b", "", "xab", false},
+		{"in/", ".j?g", "in/é.jég", true},
+		{"in/", ".j?g", "in/a.jpeg", false},
+		{`a\*(`, "", `a\b(`, true},
+	} {
+		c := mustParse(t, config(queueRule("s3:ObjectCreated:*", "prefix="+row.prefix, "suffix="+row.suffix)))
+		if c.Match(ObjectCreatedPut, row.key) != nil {
+			t.Errorf("%+v matches without BindMinIO", row)
+		}
+		c.Rules[0].BindMinIO("other")
+		stored := xmlio.Marshal(c)
+		if got := mustParse(t, stored).Match(ObjectCreatedPut, row.key); (got != nil) != row.want || row.want && got[0].Target != "other" {
+			t.Errorf("%+v: matched %v", row, got)
+		}
+		if _, err := ParseRequest(stored); !kind.Is(err, kind.MalformedXML) {
+			t.Errorf("a client can bind a rule: %v", err)
+		}
+	}
+}
+
+// FuzzConfig checks that a document has one canonical form, and that no event matches two rules
+// for targets in AWS's format.
 func FuzzConfig(f *testing.F) {
 	f.Add(config(queueRule("s3:ObjectCreated:*", "prefix=a")+queueRule("s3:ObjectCreated:*", "prefix=b%2B", "suffix=+")), "b+ ")
 	f.Add(config("<TopicConfiguration><Id>x</Id><Topic>arn:aws:sns:::t</Topic><Event>s3:ObjectRemoved:*</Event></TopicConfiguration>"+queueRule("s3:ObjectAcl:Put")), "a")
@@ -144,12 +175,16 @@ func FuzzConfig(f *testing.F) {
 			t.Fatalf("%q became %v, %v", text, again, err)
 		}
 		for _, event := range supportedEvents {
-			first := c.Match(event, key)
+			var first *Rule
 			for i := range c.Rules {
-				one := Config{Rules: c.Rules[i : i+1]}
-				if r := one.Match(event, key); r != nil && r != first {
+				r := &c.Rules[i]
+				if r.minio || !r.matchesEvent(event) || !r.matchesKey(key) {
+					continue
+				}
+				if first != nil {
 					t.Fatalf("%s for key %q matches both %q and %q", event, key, first.ID, r.ID)
 				}
+				first = r
 			}
 		}
 	})

@@ -14,6 +14,8 @@ const (
 	maxID    = 255  // characters
 	maxValue = 1024 // maximum length of a prefix or suffix in bytes
 	maxARN   = 2048 // bytes
+	// maxAddedBytes is the space that a stored rule needs for a generated ID and elementMinIOTarget.
+	maxAddedBytes = 256
 )
 
 // Error messages copied from AWS.
@@ -24,10 +26,27 @@ const (
 	msgOverlap = "Configuration is ambiguously defined. Cannot have overlapping suffixes in two rules if the prefixes are overlapping for the same event type."
 )
 
-// Parse parses and validates a NotificationConfiguration document. If a rule has no ID, Parse
-// derives one from the rule's content.
+// Parse parses and validates a stored NotificationConfiguration document. If a rule has no ID,
+// Parse derives one from the rule's content.
 func Parse(doc string) (*Config, error) {
-	f, err := xmlio.DecodeFields(doc, "NotificationConfiguration", MaxBytes,
+	c, err := parse(doc, true)
+	if err != nil {
+		return nil, err
+	}
+	return c, c.CheckOverlaps()
+}
+
+// ParseRequest is like Parse for a document from a client or another store. It accepts overlapping
+// rules, because their validity depends on the targets. Before the configuration is stored, the
+// caller must call BindMinIO for the rules that need it, and then CheckOverlaps.
+func ParseRequest(doc string) (*Config, error) { return parse(doc, false) }
+
+func parse(doc string, stored bool) (*Config, error) {
+	limit := MaxBytes
+	if stored {
+		limit += MaxRules * maxAddedBytes
+	}
+	f, err := xmlio.DecodeFields(doc, "NotificationConfiguration", limit,
 		"TopicConfiguration/*", "QueueConfiguration/*", "CloudFunctionConfiguration/*", "EventBridgeConfiguration/?")
 	if err != nil {
 		return nil, err
@@ -41,14 +60,14 @@ func Parse(doc string) (*Config, error) {
 			if len(c.Rules) == MaxRules {
 				return nil, invalidArgumentError("A bucket can have at most %d notification configurations.", MaxRules)
 			}
-			r, err := parseRule(e, k)
+			r, err := parseRule(e, k, stored)
 			if err != nil {
 				return nil, err
 			}
 			c.Rules = append(c.Rules, r)
 		}
 	}
-	return c, c.validate()
+	return c, c.assignIDs()
 }
 
 func invalidArgumentError(format string, args ...any) error {
@@ -59,11 +78,14 @@ func invalidArgumentValueError(name, value, format string, args ...any) error {
 	return kind.WithDetails(invalidArgumentError(format, args...), "ArgumentName", name, "ArgumentValue", value)
 }
 
-func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
+func parseRule(e xmlio.Element, k Kind, stored bool) (r Rule, err error) {
 	names := k.elementNames()
 	list := []string{"Id?", names.arn, "Event+", "Filter/?"}
 	if k == Function {
 		list = append(list, "InvocationRole?") // from an older S3 API version; ignored
+	}
+	if stored {
+		list = append(list, elementMinIOTarget+"?")
 	}
 	f, err := e.Fields(list...)
 	if err != nil {
@@ -96,6 +118,9 @@ func parseRule(e xmlio.Element, k Kind) (r Rule, err error) {
 		if r.Filters, err = parseFilter(e); err != nil {
 			return r, err
 		}
+	}
+	if f.Has(elementMinIOTarget) {
+		r.BindMinIO(f.Text(elementMinIOTarget))
 	}
 	return r, nil
 }
@@ -172,9 +197,8 @@ func parseFilter(e xmlio.Element) (filters []Filter, err error) {
 	return filters, nil
 }
 
-// validate rejects duplicate IDs and overlapping rules. It also generates an ID for each rule that
-// has none.
-func (c *Config) validate() error {
+// assignIDs rejects duplicate IDs, and generates an ID for each rule that has none.
+func (c *Config) assignIDs() error {
 	ids := map[string]bool{}
 	for i := range c.Rules {
 		r := &c.Rules[i]
@@ -182,15 +206,10 @@ func (c *Config) validate() error {
 			return invalidArgumentValueError("Id", r.ID, "Same ID used for multiple configurations. IDs must be unique")
 		}
 		ids[r.ID] = true
-		for j := range c.Rules[:i] {
-			if r.overlaps(&c.Rules[j]) {
-				return invalidArgumentError("%s", msgOverlap)
-			}
-		}
 	}
 	for i := range c.Rules {
 		if r := &c.Rules[i]; r.ID == "" {
-			r.ID = filter.RuleID(r, ids)
+			r.ID, r.generatedID = filter.RuleID(r, ids), true
 		}
 	}
 	return nil

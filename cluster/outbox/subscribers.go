@@ -20,10 +20,10 @@ const (
 // marker, markerEventName is used instead of eventName.
 func MatchSubscribers(rules *notification.Config, key, eventName, markerEventName string) *metapb.Outgoing {
 	var to []*metapb.Subscriber
-	if r := rules.Match(eventName, key); r != nil {
+	for _, r := range rules.Match(eventName, key) {
 		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: eventName})
 	}
-	if r := rules.Match(markerEventName, key); r != nil {
+	for _, r := range rules.Match(markerEventName, key) {
 		to = append(to, &metapb.Subscriber{Target: r.Target, Rule: r.ID, Name: markerEventName, Marker: true})
 	}
 	if len(to) == 0 {

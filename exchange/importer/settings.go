@@ -102,7 +102,7 @@ func bucketSettings() []setting {
 		withParser(setting{name: "lifecycle", permission: policy.GetLifecycleConfiguration, absentCodes: []string{"NoSuchLifecycleConfiguration"}, atSwitch: true, convert: convertLifecycle}, lifecycle.Parse),
 		// Notification rules refer to targets. If the operator has not defined the targets in this
 		// cluster, the status lists the rules as not imported.
-		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, validate: needsTarget}, notification.Parse),
+		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, validate: needsTarget}, notification.ParseRequest),
 		// The logging configuration is not imported until clients switch to this cluster. By then,
 		// the bucket that receives the logs has been imported, along with its policy.
 		withParser(setting{name: "logging", permission: policy.GetBucketLogging, presenceMarker: "<LoggingEnabled>", atSwitch: true}, logging.Parse),

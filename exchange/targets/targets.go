@@ -13,11 +13,13 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/bucket/notification"
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/replicator"
 	"holdfast/identity/access"
 	"holdfast/internal/kind"
 	"holdfast/internal/plaintext"
+	"holdfast/internal/release"
 	"holdfast/internal/secret"
 	"holdfast/meta/documents"
 	"holdfast/object"
@@ -62,6 +64,8 @@ type Config struct {
 	// CheckAuthor verifies that the user who set a bucket's replication rules may replicate a
 	// version. If it is nil, all versions are allowed.
 	CheckAuthor replicator.AuthorCheck
+	// Level returns the cluster's protocol level. The default is the highest level.
+	Level func() release.Level
 	// Region is the region used in target ARNs.
 	Region string
 	// Rand is the source of randomness. The default is crypto/rand.Reader.
@@ -76,6 +80,9 @@ func (c *Config) validate() error {
 	}
 	if c.CanDecrypt == nil {
 		c.CanDecrypt = func(context.Context, string, string) (bool, error) { return false, nil }
+	}
+	if c.Level == nil {
+		c.Level = func() release.Level { return release.Levels().Max }
 	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader
@@ -281,15 +288,28 @@ func (t *Targets) Deliver(ctx context.Context, name string, events []*metapb.Eve
 	return deliver(ctx, s, target, events)
 }
 
-// Known reports whether an event target with the given name exists. It returns false for S3
+// Resolve returns the event target for the name and kind in a rule's ARN. If no target of that kind
+// has the name, it prefers a target in MinIO's format with the qualified name. It ignores S3
 // targets.
-func (t *Targets) Known(ctx context.Context, name string) (bool, error) {
-	target, _, err := t.lookup(ctx, name)
-	if errors.Is(err, outbox.ErrNoTarget) {
-		return false, nil
+func (t *Targets) Resolve(ctx context.Context, name, targetKind string) (notification.Destination, error) {
+	if err := t.refresh(ctx, 0); err != nil {
+		return notification.Destination{}, err
 	}
-	return err == nil && target.Kind != S3, err
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	e, qualified := t.entries[name], t.entries[notification.QualifiedName(name, targetKind)]
+	if (e == nil || e.Kind != targetKind) && qualified != nil && qualified.Kind == targetKind && qualified.Format == FormatMinIO {
+		e = qualified
+	}
+	if e == nil || e.Kind == S3 {
+		return notification.Destination{}, nil
+	}
+	return notification.Destination{Name: e.Name, MinIO: e.Format == FormatMinIO}, nil
 }
+
+// SupportsMinIORules reports whether the cluster's protocol level allows rules that match as in
+// MinIO.
+func (t *Targets) SupportsMinIORules() bool { return t.cfg.Level() >= release.MinIOEventRules }
 
 // Test sends s3:TestEvent to a target.
 func (t *Targets) Test(ctx context.Context, name string, src *metapb.EventSource) error {

@@ -104,12 +104,31 @@ func newClusterSecret(t *testing.T) secret.Cluster {
 	return root
 }
 
+func TestResolveDistinguishesKindsWithOneID(t *testing.T) {
+	all := newTestTargets(t, metatest.New(1), newClusterSecret(t), &fakeOutboxes{})
+	for _, target := range []Target{
+		{Name: "a", Kind: Webhook, URL: "http://127.0.0.1:1"},
+		{Name: "a-webhook", Kind: Webhook, URL: "http://127.0.0.1:1", Format: FormatMinIO},
+		{Name: "a-redis", Kind: Redis, URL: "redis://127.0.0.1:1", Topic: "list", Format: FormatMinIO},
+		{Name: "b-redis", Kind: Redis, URL: "redis://127.0.0.1:1", Topic: "list"},
+	} {
+		if _, err := all.Add(t.Context(), target, Credentials{}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, row := range [][3]string{{"a", "", "a"}, {"a", Webhook, "a"}, {"a", Redis, "a-redis"}, {"a", Kafka, "a"}, {"b", Redis, ""}} {
+		if got, err := all.Resolve(t.Context(), row[0], row[1]); err != nil || got.Name != row[2] || got.MinIO != (row[2] == "a-redis") {
+			t.Errorf("%q: %+v, %v", row, got, err)
+		}
+	}
+}
+
 // TestCredentialsAreSentOnlyToWebhook checks that credentials appear in webhook requests but not in
 // stored records, status output or errors.
 func TestCredentialsAreSentOnlyToWebhook(t *testing.T) {
 	h, groups, root := newFakeWebhook(t), metatest.New(1), newClusterSecret(t)
 	one, other := newTestTargets(t, groups, root, &fakeOutboxes{}), newTestTargets(t, groups, root, &fakeOutboxes{})
-	if known, err := other.Known(t.Context(), "hook"); known || err != nil {
+	if known, err := other.Resolve(t.Context(), "hook", ""); known.Name != "" || err != nil {
 		t.Fatal(known, err)
 	}
 	s, err := one.Add(t.Context(), Target{Name: "hook", Kind: Webhook, URL: h.URL + "/in?key=in-address"}, Credentials{Token: "in-token"})

@@ -127,6 +127,9 @@ const (
 	// UnmarkedRepairs is the level at which data that only lacks a drive is queued for repair without
 	// a mark, so that the entry can be dropped if the drive returns.
 	UnmarkedRepairs Level = 5
+	// MinIOEventRules is the level at which notification rules for targets in MinIO's format can
+	// overlap and contain wildcards.
+	MinIOEventRules Level = 5
 	// Shapes is the level at which groups count their data records by the distribution of the shards
 	// over nodes and zones.
 	Shapes Level = 5

@@ -2,6 +2,7 @@ package bucketconfig
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"time"
 
@@ -15,8 +16,10 @@ import (
 
 // Targets provides access to the event targets that the operator has defined.
 type Targets interface {
-	// Known reports whether the named target exists.
-	Known(ctx context.Context, name string) (bool, error)
+	// Resolve returns the target for the name and kind in a rule's ARN. The kind may be empty.
+	Resolve(ctx context.Context, name, kind string) (notification.Destination, error)
+	// SupportsMinIORules reports whether every node can parse rules that are bound with BindMinIO.
+	SupportsMinIORules() bool
 	// Permit returns an error if the account with the given ID is not allowed to send events to the
 	// target. The bucket argument is always empty.
 	Permit(ctx context.Context, name, account, bucket string) error
@@ -29,20 +32,93 @@ const targetTestTimeout = 20 * time.Second
 
 const headerSkipValidation = "X-Amz-Skip-Destination-Validation"
 
-// onPutNotification validates the targets of a new notification configuration. As on AWS, each
-// target receives a test event.
+const (
+	// maxSubscribers is the number of subscribers that meta/fsm accepts in one command.
+	maxSubscribers = 8
+	// replicationReserve is the number of subscribers that is kept free for replication.
+	replicationReserve = 2
+)
+
+func (*Service) getNotification(_ context.Context, r *Request) ([]byte, error) {
+	doc, err := r.stored(&notification.Config{}, 0)
+	if config, parseErr := notification.Parse(string(doc)); parseErr == nil { // otherwise the owner needs the document to correct it
+		doc = marshal(config.Public())
+	}
+	return doc, err
+}
+
+// onPutNotification validates the rules and targets of a new notification configuration. As on AWS,
+// each target in AWS's format receives a test event.
 func (s *Service) onPutNotification(ctx context.Context, r *Request, value xmlio.Writable, change *object.BucketChange) error {
 	config := value.(*notification.Config)
 	if len(config.Rules) == 0 {
 		change.Documents[settingNotification] = nil
 		return nil
 	}
+	destinations, err := s.bindRules(ctx, config)
+	if err != nil {
+		return err
+	}
+	if err := s.testTargets(ctx, r, config, destinations); err != nil {
+		return err
+	}
+	if n, limit := config.MaxSubscribers(), s.subscriberLimit(r.Bucket); n > limit {
+		return kind.New(kind.InvalidArgument, "An event can go to at most %d targets, but these rules select up to %d. "+
+			"A target counts twice if it receives both kinds of deletion.", limit, n)
+	}
+	change.Documents[settingNotification] = marshal(config)
+	return nil
+}
+
+// bindRules returns the target of each rule. It binds the rules for targets in MinIO's format, and
+// checks the other rules for overlaps.
+func (s *Service) bindRules(ctx context.Context, config *notification.Config) (all []notification.Destination, err error) {
+	all = make([]notification.Destination, len(config.Rules))
+	bound := &notification.Config{Rules: slices.Clone(config.Rules)}
+	anyMinIO, needsBinding := false, false
+	for i := 0; i < len(all) && s.cfg.Targets != nil; i++ {
+		rule := &bound.Rules[i]
+		if all[i], err = s.cfg.Targets.Resolve(ctx, rule.Target, rule.TargetKind()); err != nil {
+			return nil, err
+		}
+		if all[i].MinIO {
+			anyMinIO, needsBinding = true, needsBinding || rule.HasWildcard() || rule.Target != all[i].Name
+			rule.BindMinIO(all[i].Name)
+		}
+	}
+	if err := bound.CheckOverlaps(); err != nil || !anyMinIO {
+		return all, err
+	}
+	if s.cfg.Targets.SupportsMinIORules() {
+		*config = *bound
+	} else if needsBinding || config.CheckOverlaps() != nil {
+		return nil, kind.New(kind.InvalidArgument, "Wildcards in filters, overlapping rules and targets named ID-KIND are not available "+
+			`until the cluster upgrade is finished. Run "holdfast admin upgrade status" to see what remains.`)
+	}
+	return all, nil
+}
+
+// subscriberLimit returns the number of notification subscribers that an operation in b can have
+// in addition to the replication targets. It is never too low for rules that do not overlap.
+func (s *Service) subscriberLimit(b *object.BucketInfo) int {
+	const perDeletion = 2
+	stores := map[string]bool{}
+	if config := s.Rules(b).Replicas; config != nil {
+		for i := range config.Rules {
+			stores[object.ReplicationTarget(b, &config.Rules[i])] = true
+		}
+	}
+	return max(perDeletion, maxSubscribers-max(replicationReserve, len(stores)))
+}
+
+// testTargets returns an error that lists the destinations that the bucket cannot use.
+func (s *Service) testTargets(ctx context.Context, r *Request, config *notification.Config, destinations []notification.Destination) error {
 	ctx, cancel := context.WithTimeout(ctx, targetTestTimeout)
 	defer cancel()
 	tested, failures := map[string]bool{}, []string(nil)
 	for i := range config.Rules {
 		rule := &config.Rules[i]
-		if region := rule.Region(); region != "" && region != r.Bucket.Region {
+		if region := rule.Region(); region != "" && region != r.Bucket.Region && !destinations[i].MinIO {
 			return kind.WithDetails(kind.New(kind.InvalidArgument, "A specified destination is in a different region than the bucket. You must use a destination that resides in the same region as the bucket."),
 				"ArgumentName", "Region", "ArgumentValue", region)
 		}
@@ -50,7 +126,7 @@ func (s *Service) onPutNotification(ctx context.Context, r *Request, value xmlio
 			continue
 		}
 		tested[rule.Target] = true
-		reason, err := s.testTarget(ctx, r, rule)
+		reason, err := s.testTarget(ctx, r, rule, destinations[i])
 		if err != nil {
 			return err
 		}
@@ -69,14 +145,8 @@ func (s *Service) onPutNotification(ctx context.Context, r *Request, value xmlio
 }
 
 // testTarget returns the reason why the rule's target cannot be used, or "" if it can.
-func (s *Service) testTarget(ctx context.Context, r *Request, rule *notification.Rule) (reason string, err error) {
-	known := false
-	if s.cfg.Targets != nil {
-		if known, err = s.cfg.Targets.Known(ctx, rule.Target); err != nil {
-			return "", err
-		}
-	}
-	if !known {
+func (s *Service) testTarget(ctx context.Context, r *Request, rule *notification.Rule, to notification.Destination) (reason string, err error) {
+	if to.Name == "" {
 		return `There is no target "` + rule.Target + `" on this server. An operator can define it with: holdfast admin target add`, nil
 	}
 	if err := s.authorizeTarget(ctx, r, s.cfg.Targets.Permit, rule.Target, ""); kind.Is(err, kind.AccessDenied) {
@@ -84,7 +154,7 @@ func (s *Service) testTarget(ctx context.Context, r *Request, rule *notification
 	} else if err != nil {
 		return "", err
 	}
-	if !params.IsTrue(r.Header, headerSkipValidation) {
+	if !to.MinIO && !params.IsTrue(r.Header, headerSkipValidation) {
 		if err := s.cfg.Targets.Test(ctx, rule.Target, r.Source); err != nil {
 			return err.Error(), nil
 		}

@@ -87,7 +87,7 @@ var settings = map[string]setting{
 	},
 	settingLogging: {limit: logging.MaxBytes, parse: asWritableParser(logging.Parse), empty: &logging.Config{}, onPut: (*Service).onPutLogging},
 	settingNotification: {
-		limit: notification.MaxBytes, parse: asWritableParser(notification.Parse), empty: &notification.Config{}, onPut: (*Service).onPutNotification,
+		limit: notification.MaxBytes, parse: asWritableParser(notification.ParseRequest), get: (*Service).getNotification, onPut: (*Service).onPutNotification,
 	},
 	SettingOwnership: {
 		limit: acl.MaxBytes, parse: asWritableParser(acl.ParseOwnership), missing: kind.NoOwnershipControls, onPut: (*Service).checkOwnership,
