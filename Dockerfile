@@ -1,7 +1,13 @@
-# Builds a minimal Holdfast image. docker-compose.yml runs a five-node cluster from it.
+# Builds two images. The default is minimal and unprivileged, and docker-compose.yml runs a five-node
+# cluster from it. The minio target replaces MinIO's or Bitnami's image in an existing setup.
 #
 #   docker build --tag holdfast .
-FROM golang:1.26 AS build
+#   docker build --tag holdfast:minio --target minio .
+ARG GO_IMAGE=golang:1.26
+# The base of the minio target must be derived from Debian.
+ARG BASE_IMAGE=debian:bookworm-slim
+
+FROM ${GO_IMAGE} AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
@@ -10,6 +16,28 @@ ARG VERSION=
 RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=${VERSION}" -o /out/holdfast ./cmd/holdfast \
  && mkdir /out/data
 
+FROM ${BASE_IMAGE} AS minio
+# In MinIO's image, sh is bash, and setups depend on it: sh -c 'mkdir -p /data/{a,b} && ...'.
+# A new volume inherits the mode of its mount point, which lets the server run as any user.
+RUN apt-get update \
+ && apt-get install --yes --no-install-recommends ca-certificates curl \
+ && rm -rf /var/lib/apt/lists/* \
+ && ln -sf bash /bin/sh \
+ && ln -s holdfast /usr/bin/minio \
+ && install -d -m 1777 /data /bitnami/minio/data
+# Setups refer to these programs by their absolute paths in MinIO's image.
+COPY deploy/minio/docker-entrypoint.sh deploy/minio/mc deploy/minio/silo /usr/bin/
+COPY --from=build /out/holdfast /usr/bin/holdfast
+# HOLDFAST_CERTS_DIR is not set, because a directory such as /data/certs can be a bucket here.
+VOLUME /data
+EXPOSE 9000
+# The interval is short, because services that depend on this one wait for the first check.
+HEALTHCHECK --start-period=30s --interval=5s --timeout=6s CMD ["holdfast", "health", "live"]
+# Without a command, the entrypoint starts a server on the mounted volume.
+ENTRYPOINT ["/usr/bin/docker-entrypoint.sh"]
+CMD []
+
+# The last stage is the default target.
 FROM scratch
 COPY --from=build /out/holdfast /holdfast
 # Root certificates for verifying --vault-address when --vault-ca is not set.

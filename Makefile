@@ -25,7 +25,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -33,7 +33,7 @@ build:
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race clients faults media receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose
+check-long: PARTS := limits faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose minio-image
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -212,6 +212,10 @@ faults-long:
 # Runs five containers with docker-compose. Without --short, the script also runs a real S3 client.
 compose:
 	scripts/able docker scripts/compose/run --short
+
+# Builds both targets of the Dockerfile, and starts typical MinIO setups with the minio target.
+minio-image:
+	scripts/able docker scripts/minio/image
 
 # Builds archives, packages, SBOMs and checksums in ./dist. For one platform: make dist
 # ONLY=linux/amd64
