@@ -82,11 +82,11 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 	})
 }
 
-// maxBootstrapWait is the maximum time by which the creation of the --buckets delays the start.
+// maxBootstrapWait is the maximum time by which the creation of buckets and targets delays the start.
 const maxBootstrapWait = 10 * time.Second
 
 // newBootstrap creates the component that applies the --bootstrap file. It first creates the
-// --buckets, so it must be called before the server accepts requests.
+// --buckets and the targets, so it must be called before the server accepts requests.
 func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
 	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region),
 		Users: accessStore, Quotas: engine, Explain: ExplainPermissionError, Logger: s.cfg.Logger}
@@ -94,6 +94,7 @@ func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore
 	if s.network != nil {
 		a.Node = s.network.self.ID
 	}
+	a.Targets = s.core.storage.events.Load().targets
 	s.bootstrap.Store(a)
 	ctx, cancel := context.WithTimeout(context.Background(), maxBootstrapWait)
 	defer cancel()

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/cli/cmdline"
 	"holdfast/cluster/keyring"
+	"holdfast/exchange/bootstrap"
 	"holdfast/internal/secret"
 	"holdfast/internal/sysinfo"
 	"holdfast/node/drive"
@@ -28,6 +29,8 @@ type Result struct {
 	Secret secret.Cluster
 	// BucketPolicies maps names in --buckets to the anonymous access that a new bucket gets.
 	BucketPolicies map[string]string
+	// Targets lists the event targets to create or update.
+	Targets []bootstrap.Target
 	// Unused lists the variables that had no effect, in the format of os.Environ.
 	Unused []string
 	// Warnings describes the settings that take effect differently than in MinIO.
@@ -54,6 +57,7 @@ func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (R
 	t.applyLeniency()
 	t.applyConsole()
 	t.applyBuckets()
+	t.applyTargets()
 	t.applyOpenID()
 	t.applyMasterKey()
 	t.checkUnsupported()

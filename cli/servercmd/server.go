@@ -180,7 +180,7 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	warnAboutJoinedPaths(cfg.Data, cfg.Logger)
 	cfg.Root, err = f.rootCredentials()
 	errs.Add(err)
-	cfg.Secret, cfg.Bootstrap.BucketPolicies = f.minio.Secret, f.minio.BucketPolicies
+	cfg.Secret, cfg.Bootstrap.BucketPolicies, cfg.Bootstrap.Targets = f.minio.Secret, f.minio.BucketPolicies, f.minio.Targets
 	secretFile := f.secretFile
 	if secretFile == "" && os.Getenv(local.EnvSecret) == "" && f.secretsDir != "" {
 		secretFile = filepath.Join(f.secretsDir, local.SecretFileName)

@@ -24,8 +24,8 @@ var anonymousActions = map[string]struct{ bucket, objects []string }{
 	},
 }
 
-// CheckAnonymousAccess returns an error unless word is a valid value for Source.BucketPolicies.
-func CheckAnonymousAccess(word string) error {
+// checkAnonymousAccess returns an error unless word is a valid value for Source.BucketPolicies.
+func checkAnonymousAccess(word string) error {
 	if _, ok := anonymousActions[word]; !ok {
 		return fmt.Errorf("anonymous access must be none, download, upload or public, got %q", word)
 	}

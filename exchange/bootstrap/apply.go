@@ -20,6 +20,7 @@ import (
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/internal/xmlio"
 	"holdfast/meta/documents"
@@ -60,24 +61,27 @@ type Quotas interface {
 	SetQuota(ctx context.Context, bucket string, bytes int64) error
 }
 
-// Source specifies the buckets and users to create.
+// Source specifies the buckets, users and event targets to create.
 type Source struct {
 	Path    string   // bootstrap file; empty if there is none
 	Buckets []string // additional buckets with default settings
 	// BucketPolicies maps names from Buckets to the anonymous access that a bucket gets when it is
 	// created: none, download, upload or public. Existing buckets are left unchanged.
 	BucketPolicies map[string]string
+	// Targets lists event targets to create or update.
+	Targets []Target
 }
 
-// IsZero reports whether the source specifies neither a file nor any buckets.
-func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets) == 0 }
+// IsZero reports whether the source specifies no file, buckets or targets.
+func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets)+len(s.Targets) == 0 }
 
 // Applier applies a Source to the cluster.
 type Applier struct {
-	Source Source
-	S3     *client.Client // authenticated as root
-	Users  Users
-	Quotas Quotas
+	Source  Source
+	S3      *client.Client // authenticated as root
+	Users   Users
+	Quotas  Quotas
+	Targets Targets // required if Source.Targets is not empty
 	// Metadata stores the hashes of bootstrap files from release 0.2.0, and Node is the ID of this
 	// node. See isLegacy.
 	Metadata documents.Group
@@ -114,11 +118,11 @@ func (a *Applier) Run(ctx context.Context) {
 }
 
 // ApplyAtStartup applies a.Source before the server accepts requests, because applications expect
-// Source.Buckets to exist as soon as a health check passes. It retries only while the cluster is
-// unavailable, and leaves the remaining work to Run when ctx is done. It does nothing if the source
-// is only a file.
+// Source.Buckets and Source.Targets to exist as soon as a health check passes. It retries only while
+// the cluster is unavailable, and leaves the remaining work to Run when ctx is done. It does nothing
+// if the source is only a file.
 func (a *Applier) ApplyAtStartup(ctx context.Context) {
-	if len(a.Source.Buckets) == 0 {
+	if len(a.Source.Buckets)+len(a.Source.Targets) == 0 {
 		return
 	}
 	for !a.Apply(ctx) && a.interrupted {
@@ -187,7 +191,7 @@ func (a *Applier) load(ctx context.Context) *File {
 	}
 	f.AddBuckets(a.Source.Buckets)
 	for _, name := range sortedKeys(a.Source.BucketPolicies) {
-		if err := CheckAnonymousAccess(a.Source.BucketPolicies[name]); err != nil {
+		if err := checkAnonymousAccess(a.Source.BucketPolicies[name]); err != nil {
 			f.addProblem("bucket "+name, err)
 		}
 	}
@@ -211,7 +215,7 @@ func (a *Applier) loadFile(ctx context.Context) (*File, error) {
 
 // runSteps runs the steps that have not completed yet and returns the failures.
 func (a *Applier) runSteps(ctx context.Context) (problems []Problem) {
-	var steps []step
+	steps := a.targetSteps()
 	for _, name := range sortedKeys(a.file.Buckets) {
 		steps = append(steps, a.bucketSteps(name)...)
 	}
@@ -229,7 +233,7 @@ func (a *Applier) runSteps(ctx context.Context) (problems []Problem) {
 			if changed {
 				a.Logger.Info("bootstrap change applied", "what", s.name)
 			}
-		case errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) || access:
+		case errors.As(err, &refused) && !errors.Is(err, client.ErrUnavailable) || access || kind.Is(err, kind.InvalidArgument):
 			problems = append(problems, Problem{s.name, err})
 			if strings.HasPrefix(s.name, "bucket ") {
 				refusedBucket = s.name // skip the bucket's settings, which would be rejected too

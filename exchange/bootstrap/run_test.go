@@ -2,10 +2,13 @@ package bootstrap_test
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net/http"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +16,7 @@ import (
 
 	"holdfast/exchange/bootstrap"
 	"holdfast/exchange/client"
+	"holdfast/exchange/targets"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/metatest"
@@ -118,5 +122,29 @@ func TestStartupWaitsForBuckets(t *testing.T) {
 				t.Errorf("outage of %s: created buckets %q, want %q", outage, s.names, want)
 			}
 		})
+	}
+}
+
+// targetNames records the names of the targets that were stored.
+type targetNames []string
+
+func (n *targetNames) Ensure(_ context.Context, target targets.Target, _ targets.Credentials) (bool, error) {
+	*n = append(*n, target.Name)
+	return true, nil
+}
+
+func TestUnreadableTargetFileAffectsOnlyItsTarget(t *testing.T) {
+	s, stored := &fakeS3{}, &targetNames{}
+	a := newFakeApplier(bootstrap.Source{Buckets: []string{"a"}, Targets: []bootstrap.Target{
+		{Settings: targets.Target{Name: "broken"}, CAFile: filepath.Join(t.TempDir(), "missing.pem")},
+		{Settings: targets.Target{Name: "hook"}, Credentials: targets.Credentials{Token: "secret"}},
+	}}, s)
+	a.Targets = stored
+	a.ApplyAtStartup(t.Context())
+	if p := a.Problems(); len(p) != 1 || p[0].Entry != "target broken" || !slices.Equal(*stored, []string{"hook"}) || len(s.names) != 1 {
+		t.Errorf("problems %v, targets %q, buckets %q", p, *stored, s.names)
+	}
+	if text := fmt.Sprintf("%+v %#v", a.Source, a.Source); strings.Contains(text, "secret") {
+		t.Error("a formatted Source contains the token")
 	}
 }

@@ -125,7 +125,7 @@ func TestKafkaBrokerFailureTimesOut(t *testing.T) {
 // of blocking.
 func checkHungDelivery(t *testing.T, target *Target, hang func()) {
 	t.Helper()
-	if err := target.validate(); err != nil {
+	if err := target.Validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := newMessageSender(target, &Credentials{})
@@ -164,7 +164,7 @@ func TestNATSReportsPermissionViolation(t *testing.T) {
 	runServer(t, port, nil, "nats-server", "-c", config)
 	for _, core := range []bool{false, true} {
 		target := Target{Name: "x", Kind: NATS, URL: "nats://127.0.0.1:" + port, Topic: "events", Core: core}
-		if err := target.validate(); err != nil {
+		if err := target.Validate(); err != nil {
 			t.Fatal(err)
 		}
 		s, err := newMessageSender(&target, &Credentials{User: "me", Password: "hidden"})
@@ -187,7 +187,7 @@ func TestRecreatedKafkaTopicReceivesEvents(t *testing.T) {
 		t.Fatal(err)
 	}
 	target := Target{Name: "x", Kind: Kafka, URL: "kafka://127.0.0.1:" + port, Topic: "events"}
-	if err := target.validate(); err != nil {
+	if err := target.Validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := newMessageSender(&target, &Credentials{})
@@ -239,7 +239,7 @@ func TestRabbitMQReportsRejectionReason(t *testing.T) {
 	} {
 		eval(c.setting)
 		target := Target{Name: "x", Kind: AMQP, URL: "amqp://127.0.0.1:" + port, Topic: "events"}
-		if err := target.validate(); err != nil {
+		if err := target.Validate(); err != nil {
 			t.Fatal(err)
 		}
 		s, err := newMessageSender(&target, &Credentials{})

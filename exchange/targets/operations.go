@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/url"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -50,10 +51,10 @@ func (t *Targets) changeDocument(ctx context.Context, change *metapb.DocumentCha
 // Add stores a target. If it replaces a target with the same name, the backlog and grants are kept.
 // If the target has ReplicateSSEC set, versions that previously failed to replicate are retried.
 func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*Status, error) {
-	if err := target.validate(); err != nil {
+	if err := target.Validate(); err != nil {
 		return nil, err
 	}
-	// validate does not check this, because it must keep accepting stored targets.
+	// Validate does not check this, because it must keep accepting stored targets.
 	if u, err := url.Parse(target.URL); err == nil && redact.HasCredentials(u) {
 		return nil, invalidArgument("The target address appears to contain a password. Provide credentials in a file with --target-credentials. If the '@' is part of the path, write it as %%40.")
 	}
@@ -105,6 +106,32 @@ func (t *Targets) Add(ctx context.Context, target Target, creds Credentials) (*S
 		}
 	}
 	return t.newStatus(target), nil
+}
+
+// Ensure is like Add for an event target, but does nothing if an identical target exists. It does
+// not connect to the target, and never replaces a replication target.
+func (t *Targets) Ensure(ctx context.Context, target Target, creds Credentials) (changed bool, err error) {
+	if err := target.Validate(); err != nil {
+		return false, err
+	}
+	if err := t.refresh(ctx, 0); err != nil {
+		return false, err
+	}
+	t.mu.Lock()
+	old := t.entries[target.Name]
+	t.mu.Unlock()
+	if old != nil {
+		if old.Kind == S3 {
+			return false, invalidArgument("The name %q belongs to a replication target.", target.Name)
+		}
+		want := target
+		want.Allow, want.Added, want.Sealed, want.addr = old.Allow, old.Added, old.Sealed, old.addr
+		if stored, err := t.decryptCredentials(old); err == nil && stored == creds && reflect.DeepEqual(want, old.Target) {
+			return false, nil
+		}
+	}
+	_, err = t.Add(ctx, target, creds)
+	return err == nil, err
 }
 
 func (t *Targets) newStatus(target Target) *Status {

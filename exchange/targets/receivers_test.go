@@ -249,7 +249,7 @@ func TestReceiversGetAllEventsInOrder(t *testing.T) {
 			t.Parallel()
 			r := start(t)
 			r.target.Name = "x"
-			if err := r.target.validate(); err != nil {
+			if err := r.target.Validate(); err != nil {
 				t.Fatal(err)
 			}
 			s, err := newMessageSender(&r.target, &Credentials{})
@@ -293,7 +293,7 @@ func TestUnreachableReceiversFail(t *testing.T) {
 		if kind != Webhook {
 			target.Topic = "events"
 		}
-		if err := target.validate(); err != nil {
+		if err := target.Validate(); err != nil {
 			t.Fatal(err)
 		}
 		s, err := newMessageSender(&target, &Credentials{User: "me", Password: "hidden"})

@@ -42,7 +42,7 @@ func startRedis(t *testing.T, args ...string) (string, func(command string, args
 func openRedis(t *testing.T, target Target, c Credentials) sender {
 	t.Helper()
 	target.Name, target.Kind, target.Topic = "x", Redis, "events"
-	if err := target.validate(); err != nil {
+	if err := target.Validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := newMessageSender(&target, &c)
@@ -70,7 +70,7 @@ func TestRedisSelectsDatabaseFromURL(t *testing.T) {
 	}
 	for _, suffix := range []string{"/x", "/-1", "/1/2", "?db=x", "?password=hidden", "?idle_timeout=hidden", "?skip_verify=true"} {
 		target := Target{Name: "x", Kind: Redis, URL: "redis://" + address + suffix, Topic: "events"}
-		if err := target.validate(); err != nil {
+		if err := target.Validate(); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := newMessageSender(&target, &Credentials{}); err == nil || strings.Contains(err.Error(), "hidden") {

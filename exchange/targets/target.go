@@ -30,8 +30,8 @@ const (
 // every target.
 const MaxTargets = 100
 
-// maxBatch is the maximum number of events per webhook request.
-const maxBatch = 1000
+// MaxBatch is the maximum number of events per webhook request.
+const MaxBatch = 1000
 
 // Target is an event receiver or a replication destination.
 type Target struct {
@@ -86,8 +86,8 @@ func invalidArgument(format string, args ...any) error {
 	return kind.New(kind.InvalidArgument, format, args...)
 }
 
-// validate checks the target's settings and fills in defaults.
-func (t *Target) validate() error {
+// Validate checks the target's settings and fills in defaults.
+func (t *Target) Validate() error {
 	if err := t.parseURL(); err != nil {
 		return err
 	}
@@ -107,8 +107,8 @@ func (t *Target) validate() error {
 		return invalidArgument("One of these options is not supported for targets of kind %s: see \"holdfast admin target add --help\".", t.Kind)
 	case messages && t.Topic == "" && (t.Kind != AMQP || t.Exchange == ""):
 		return invalidArgument("A target of kind %s requires --topic.", t.Kind)
-	case t.Batch < 0 || t.Batch > maxBatch:
-		return invalidArgument("The batch size must be between 1 and %d events.", maxBatch)
+	case t.Batch < 0 || t.Batch > MaxBatch:
+		return invalidArgument("The batch size must be between 1 and %d events.", MaxBatch)
 	}
 	t.Batch = max(1, t.Batch)
 	return nil

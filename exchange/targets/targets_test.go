@@ -123,6 +123,22 @@ func TestResolveDistinguishesKindsWithOneID(t *testing.T) {
 	}
 }
 
+func TestEnsureStoresOnlyChanges(t *testing.T) {
+	h, all := newFakeWebhook(t), newTestTargets(t, metatest.New(1), newClusterSecret(t), &fakeOutboxes{})
+	for n, row := range []struct {
+		path, token string
+		changed     bool
+	}{{"/a", "one", true}, {"/a", "one", false}, {"/b", "one", true}, {"/b", "two", true}, {"/b", "two", false}} {
+		changed, err := all.Ensure(t.Context(), Target{Name: "hook", Kind: Webhook, URL: h.URL + row.path}, Credentials{Token: row.token})
+		if changed != row.changed || err != nil {
+			t.Errorf("call %d: changed is %t, %v", n, changed, err)
+		}
+	}
+	if err := all.SendTestEvent(t.Context(), "hook"); err != nil || len(h.header) != 1 || h.header[0].Get("Authorization") != "Bearer two" {
+		t.Errorf("the webhook got %v: %v", h.header, err)
+	}
+}
+
 // TestCredentialsAreSentOnlyToWebhook checks that credentials appear in webhook requests but not in
 // stored records, status output or errors.
 func TestCredentialsAreSentOnlyToWebhook(t *testing.T) {
@@ -170,7 +186,7 @@ func TestWebhookFailuresPreserveOrder(t *testing.T) {
 	h := newFakeWebhook(t)
 	h.status = func(n int, _ string) int { return []int{200, 200, 500, 200, 302, 200, 404}[n%7] }
 	target := Target{Name: "x", Kind: Webhook, URL: h.URL}
-	if err := target.validate(); err != nil {
+	if err := target.Validate(); err != nil {
 		t.Fatal(err)
 	}
 	s, err := newMessageSender(&target, &Credentials{})
@@ -252,12 +268,12 @@ func TestInvalidTargetsAreRejected(t *testing.T) {
 		{Target{Name: "a", Kind: Webhook, URL: "http://x", Format: "xml"}, "format"},
 		{Target{Name: "a", Kind: Webhook, URL: "http://x", Batch: 1001}, "batch"},
 	} {
-		if err := row.target.validate(); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), row.says) || strings.Contains(err.Error(), "hidden") {
+		if err := row.target.Validate(); !kind.Is(err, kind.InvalidArgument) || !strings.Contains(err.Error(), row.says) || strings.Contains(err.Error(), "hidden") {
 			t.Errorf("%+v: %v", row.target, err)
 		}
 	}
 	several := Target{Name: "a", Kind: Kafka, URL: "kafka://a:9092,b:9093", Topic: "t"}
-	if err := several.validate(); err != nil || !slices.Equal(several.addr.brokers, []string{"a:9092", "b:9093"}) {
+	if err := several.Validate(); err != nil || !slices.Equal(several.addr.brokers, []string{"a:9092", "b:9093"}) {
 		t.Error(err, several.URL)
 	}
 }
