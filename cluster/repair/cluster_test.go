@@ -15,6 +15,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta"
 	"holdfast/meta/replica"
@@ -406,5 +407,31 @@ func TestSwapConflictsWithConcurrentMove(t *testing.T) {
 	must(t, swap(0, free[0])) // idempotent
 	if err := swap(1, free[0]); !kind.Is(err, kind.Conflict) {
 		t.Fatalf("two shards of one data ID went to one drive: %v", err)
+	}
+}
+
+// usageOutage is metadata whose groups do not report how much data they have.
+type usageOutage struct{ shardmove.Metadata }
+
+func (m usageOutage) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
+	if q.GetGetSchemeUsage() != nil {
+		return nil, kind.New(kind.Unavailable, "no quorum")
+	}
+	return m.Metadata.Query(ctx, group, q)
+}
+
+func TestNodeRebuildWaitsForSpaceCheck(t *testing.T) {
+	w := newTestEnv(t, 7)
+	r, name, away := w.repair, w.drives[3].Status().ID, id.Node{9}
+	r.cfg.Metadata, r.cfg.RepairAfter = usageOutage{r.cfg.Metadata}, time.Minute
+	w.layout.view.Level, w.layout.view.Nodes = release.SchemeChanges, []cluster.NodeView{{ID: away, Storage: true}}
+	w.layout.updateDrive(name, func(d *cluster.DriveView) { d.Alive, d.Node = false, away })
+	w.advanceMonitor(r, maxUsageWait)
+	if w.driveState(name) != metapb.Drive_ACTIVE {
+		t.Fatal("the rebuild started without a check of the space")
+	}
+	w.advanceMonitor(r, 3*time.Minute)
+	if w.driveState(name) != metapb.Drive_GONE {
+		t.Fatal("the rebuild did not start")
 	}
 }

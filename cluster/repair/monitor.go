@@ -135,30 +135,43 @@ func (r *Repairer) Overdue() []id.Drive {
 // usageCache holds the last known amount of stored data.
 type usageCache struct {
 	usage shardmove.SchemeUsage
-	at    time.Time
+	at    time.Time // of the last query
+	// failingSince is the time since which all queries have failed, or zero if the last one succeeded.
+	failingSince time.Time
 }
 
 const (
 	// usageInterval is how often the amount of stored data is queried while a node is down.
 	usageInterval = time.Minute
 	usageTimeout  = 5 * time.Second
+	// maxUsageWait is how long a node's rebuild waits while the query fails. One group without a quorum
+	// must not keep the data of the other groups degraded.
+	maxUsageWait = 10 * time.Minute
 )
 
 // rebuildFits reports whether the rebuild of an offline drive may start. If its whole node is down, the
 // other drives must have room for all of that node's shards. A partial rebuild would stop writes
-// without restoring the redundancy, and the node's disks are likely to be intact. If the amount of data
-// is unknown, the rebuild may start.
+// without restoring the redundancy, and the node's disks are likely to be intact.
 func (r *Repairer) rebuildFits(ctx context.Context, drives *shardmove.DriveSet, d *cluster.DriveView) bool {
 	if d.Metadata || !drives.IsNodeDown(d.ID) || drives.View.Level < release.SchemeChanges {
 		return true
 	}
-	if now := r.cfg.Now(); now.Sub(r.usage.at).Abs() >= usageInterval {
+	now := r.cfg.Now()
+	if now.Sub(r.usage.at).Abs() >= usageInterval {
 		ctx, cancel := context.WithTimeout(ctx, usageTimeout)
 		defer cancel()
 		if usage, err := shardmove.QuerySchemeUsage(ctx, r.cfg.Metadata); err == nil {
-			r.usage.usage = usage
+			r.usage = usageCache{usage: usage}
+		} else {
+			r.warnRateLimited(d.ID, "cannot check whether the shards of a node would fit on the other drives", "error", err)
+			if r.usage.failingSince.IsZero() || now.Sub(r.usage.at).Abs() > maxUsageWait { // or they failed in an earlier outage
+				r.usage.failingSince = now
+			}
 		}
 		r.usage.at = now
+	}
+	if since := r.usage.failingSince; !since.IsZero() && now.Sub(since).Abs() < maxUsageWait {
+		return false
 	}
 	short := drives.RebuildShortfall(r.usage.usage)
 	if short > 0 {
