@@ -118,7 +118,13 @@ func (v *View) IsMetadata(d id.Drive) bool {
 }
 
 // IsOnlineMetadata reports whether d is a metadata drive that is online.
-func (v *View) IsOnlineMetadata(d id.Drive) bool { return v.IsMetadata(d) && v.findDrive(d).Alive }
+func (v *View) IsOnlineMetadata(d id.Drive) bool { return v.IsMetadata(d) && v.IsAlive(d) }
+
+// IsAlive reports whether d is known and reachable.
+func (v *View) IsAlive(d id.Drive) bool {
+	found := v.findDrive(d)
+	return found != nil && found.Alive
+}
 
 // IsFallback reports whether d is a data drive in a cluster that has an active metadata drive.
 func (v *View) IsFallback(d id.Drive) bool {

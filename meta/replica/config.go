@@ -41,6 +41,11 @@ type DriveHandle struct {
 	// IsFull, if set, reports whether the drive has only its reserved space left. It is called
 	// about once per second.
 	IsFull func() bool
+	// Space, if set, returns the free bytes of the drive, and how many of them are reserved.
+	Space func() (free, reserve int64)
+	// PrefixBytes, if set, returns bounds of the disk space that the KV uses for the keys with a prefix.
+	// Without it, no entries are retained for absent members.
+	PrefixBytes func(prefix []byte) (low, high int64)
 	// IsVerified, if set, reports whether the whole KV has been read and found intact.
 	IsVerified func() bool
 	// GroupStatus, if set, returns the status of the groups on all hosts. AddDrive uses it to reject
@@ -49,7 +54,8 @@ type DriveHandle struct {
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
 	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new
-	// snapshot is started. The default and minimum is four times LogBytes.
+	// snapshot is started. Half of the limit is available for absent members (see absence.go). The
+	// default and minimum is four times LogBytes.
 	CatchUpLogBytes int64
 	// Crashed is true if the drive was not closed cleanly. Its replicas then do not vote for a
 	// short time (see votedelay.go).
@@ -84,6 +90,8 @@ type Config struct {
 	OnEvents func(group uint32, events []fsm.EventRecord)
 	// IsFull, if set, reports whether a remote drive has only its reserved space left.
 	IsFull func(drive id.Drive) bool
+	// IsOffline, if set, reports whether a drive is unreachable or its state is unknown.
+	IsOffline func(drive id.Drive) bool
 	// IsDraining, if set, reports whether a drive is being drained and so should not lead any
 	// group.
 	IsDraining func(drive id.Drive) bool
@@ -112,7 +120,8 @@ type Config struct {
 	// followers. Replicas of a group in the same process share the memory. The default is 512 KiB.
 	CacheBytes int
 	// KeepEntries is the number of applied entries that a replica retains for slow followers. A
-	// follower that needs older entries gets a snapshot. The default is 4096.
+	// follower that needs older entries gets a snapshot, unless they were retained during its absence.
+	// The default is 4096.
 	KeepEntries uint64
 	// ChunkBytes is the approximate size of a snapshot chunk. The receiver writes each chunk in one
 	// transaction, or in several if it does not fit. The default is 512 KiB.

@@ -138,7 +138,11 @@
 //
 // The receiver writes the rows under a new range ID and passes the snapshot message to Raft. If
 // Raft accepts it, one transaction installs the range, the applied index and the configuration, and
-// is then flushed. Otherwise the range is deleted.
+// is then flushed. Otherwise the range is deleted. The receiver rejects a snapshot that would not fit
+// on its drive. The message's reject hint holds a lower bound of the size, or 0 if it is unknown.
+//
+// A member that returns from an outage usually needs no snapshot, because the other members retain
+// the entries that it has missed (absence.go).
 //
 // # Leaders
 //

@@ -82,7 +82,8 @@ type replica struct {
 	refill         refillState
 	queuedAppends  []*pb.Message // storage messages waiting for a snapshot installation
 	sending        map[uint64]*transfer
-	received       copyProgress // progress of the latest incoming snapshot
+	absences       map[uint64]absence // by raft ID
+	received       copyProgress       // progress of the latest incoming snapshot
 
 	term, committed atomic.Uint64 // copies of the fields in hard; see localquorum.go
 

@@ -97,7 +97,7 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 	staged := &stagedRange{l.newRangeID(), entryID{
 		max(stream.at.index, request.MaxIndex) + RollbackIndexJump, max(stream.at.term, request.MaxTerm) + forcedTermJump,
 	}}
-	if err := l.stageSnapshot(ctx, s.Group, staged, nextChunk); err != nil {
+	if err := l.stageSnapshot(ctx, SnapshotHeader{Group: s.Group}, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
 		return err
 	}

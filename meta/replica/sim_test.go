@@ -30,16 +30,17 @@ type sim struct {
 	drives        []*replicatest.Drive
 	drivesPerHost int
 
-	mu           sync.Mutex
-	rng          *rand.Rand
-	hosts        []*replica.Host // nil for a host that is down
-	cut          map[[2]int]bool // blocked links, as {from, to}
-	loss         float64
-	entryBatches []int         // number of batches with entries sent to each host
-	sends        atomic.Int64  // total number of batches sent
-	delay        time.Duration // maximum random message delay
-	chunkDelay   time.Duration // minimum time to transfer one snapshot chunk
-	hangs        []time.Time   // time until which each host's disks hang
+	mu                        sync.Mutex
+	rng                       *rand.Rand
+	hosts                     []*replica.Host // nil for a host that is down
+	cut                       map[[2]int]bool // blocked links, as {from, to}
+	loss                      float64
+	entryBatches              []int         // number of batches with entries sent to each host
+	snapshots, snapshotChunks atomic.Int64  // totals of all transfers that have started
+	sends                     atomic.Int64  // total number of batches sent
+	delay                     time.Duration // maximum random message delay
+	chunkDelay                time.Duration // minimum time to transfer one snapshot chunk
+	hangs                     []time.Time   // time until which each host's disks hang
 	// extraLatency returns the additional delay for messages between two hosts.
 	extraLatency func(from, to int) time.Duration
 	// dropLearnerMessages makes the network drop all messages to learners.
@@ -251,7 +252,9 @@ func (st simTransport) Stream(ctx context.Context, head replica.SnapshotHeader, 
 		return errors.New("down")
 	}
 	time.Sleep(st.s.chunkDelay)
+	st.s.snapshots.Add(1)
 	return h.ReceiveSnapshot(ctx, head, func() ([]byte, error) {
+		st.s.snapshotChunks.Add(1)
 		time.Sleep(st.s.chunkDelay + st.s.randDuration(3*time.Millisecond))
 		st.s.mu.Lock()
 		cut := st.s.cut[[2]int{st.from, to}]

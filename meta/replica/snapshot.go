@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"time"
 
@@ -17,11 +18,13 @@ import (
 
 	"holdfast/internal/fields"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
 )
 
 // SnapshotHeader is sent before the chunks of a snapshot. Message is Raft's snapshot message,
-// updated with the index, term and configuration of the data that follows.
+// updated with the index, term and configuration of the data that follows. Its RejectHint, which Raft
+// ignores in such a message, holds a lower bound of the data's size on disk, or 0.
 type SnapshotHeader struct {
 	Group    uint32
 	From, To id.Drive
@@ -63,7 +66,7 @@ func newSnapshot(last entryID, c *groupConfig) *pb.Snapshot {
 // sendSnapshot streams the replica's range to a follower on a new goroutine.
 func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 	to, ok := r.config.members[m.GetTo()]
-	if !ok || r.isStreamingTo(m.GetTo()) || l.sending == maxConcurrentSnapshots {
+	if !ok || r.isStreamingTo(m.GetTo()) || l.sending == maxConcurrentSnapshots || l.tick < l.noSpaceUntil[to] {
 		r.node.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		return
 	}
@@ -91,6 +94,9 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 			if err != nil {
 				delete(r.sending, m.GetTo())
 				status = raft.SnapshotFailure
+				if kind.Is(err, kind.Full) {
+					l.noSpaceUntil[to] = l.tick + noSpaceRetryTicks
+				}
 				l.cfg.Logger.Warn("cannot send a snapshot", "group", r.group, "to", to, "error", err)
 			}
 			if !r.stopped {
@@ -120,9 +126,10 @@ func (l *loop) streamRange(ctx context.Context, r *replica, header SnapshotHeade
 		return fmt.Errorf("replica: group %d has no state on this drive", r.group)
 	}
 	original := header.Message
+	size, _ := l.rangeBytes(st.rangeID)
 	header.Message = &pb.Message{
 		Type: pb.MsgSnap.Enum(), To: original.To, From: original.From, Term: original.Term,
-		Snapshot: newSnapshot(st.applied, st.config),
+		Snapshot: newSnapshot(st.applied, st.config), RejectHint: new(uint64(size)),
 	}
 	prefix := rangePrefix(st.rangeID)
 	it := txn.Iterate(prefix)
@@ -240,7 +247,7 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextC
 	}
 	meta := header.Message.GetSnapshot().GetMetadata()
 	staged := &stagedRange{rangeID: l.newRangeID(), at: entryID{meta.GetIndex(), meta.GetTerm()}}
-	if err := l.stageSnapshot(ctx, header.Group, staged, nextChunk); err != nil {
+	if err := l.stageSnapshot(ctx, header, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
 		return err
 	}
@@ -255,8 +262,10 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextC
 // stageSnapshot writes all chunks to the staged range. It holds the loop's gate only while it
 // writes a chunk. The local drive can therefore be stopped while nextChunk is waiting for the
 // sender's disk.
-func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRange, nextChunk func() ([]byte, error)) error {
+func (l *loop) stageSnapshot(ctx context.Context, header SnapshotHeader, staged *stagedRange, nextChunk func() ([]byte, error)) error {
 	var c rowChecksum
+	expected, claim := int64(min(header.Message.GetRejectHint(), math.MaxInt64>>8)), spaceClaim{l: l}
+	defer claim.release()
 	for size := int64(0); ctx.Err() == nil; {
 		chunk, err := nextChunk()
 		switch {
@@ -267,11 +276,14 @@ func (l *loop) stageSnapshot(ctx context.Context, group uint32, staged *stagedRa
 		case err != nil:
 			return err
 		}
+		if err := claim.update(size, max(expected-size, int64(len(chunk)))); err != nil {
+			return err
+		}
 		if err := l.writeChunkOrAbandon(ctx, staged, &c, chunk); err != nil {
 			return err
 		}
 		size += int64(len(chunk))
-		if r := l.runningReplica(group); r != nil {
+		if r := l.runningReplica(header.Group); r != nil {
 			r.received.set(c.rows, size)
 		}
 	}

@@ -25,6 +25,8 @@ type storage struct {
 	cacheBytes int
 	cacheLimit int
 
+	appended int64 // total data size of all entries that were ever appended
+
 	hardPos log.Pos // position of the last record with the hard state
 
 	snapshot func() (*pb.Snapshot, error)
@@ -67,6 +69,7 @@ func (s *storage) append(entries []*pb.Entry) error {
 		s.refs = append(s.refs, entryRef{term: e.GetTerm(), size: uint32(size), typ: uint8(e.GetType())})
 		s.cache = append(s.cache, e)
 		s.cacheBytes += size
+		s.appended += int64(size)
 	}
 	s.trimCache()
 	return nil

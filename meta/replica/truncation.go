@@ -18,6 +18,7 @@ type truncationState struct {
 	cut           uint64 // segment before which truncation was last requested
 	blockedChecks int    // number of consecutive checks at which unflushed KV data blocked truncation
 	overLimit     bool   // whether the log is too large to retain entries for members that are catching up
+	stateBytes    int64  // upper bound of the size of the state of all replicas
 }
 
 const (
@@ -36,6 +37,10 @@ const (
 	// maxCatchUpEntries limits the entries that all replicas on a drive retain for members that are
 	// catching up. Each entry uses 40 bytes of memory. See logSizeLimit.
 	maxCatchUpEntries = 1 << 20
+	// The limit rises by one entry for every stateBytesPerEntry bytes of state on the drive, but by at
+	// most maxExtraEntries.
+	stateBytesPerEntry = 32 << 10
+	maxExtraEntries    = 15 << 20
 )
 
 // runMaintenance is called on every tick, and runs the periodic tasks every maintenanceTicks.
@@ -84,12 +89,24 @@ const isolationCheckTicks = 100
 func (l *loop) checkStorage() {
 	l.full.Store(l.drive.IsFull != nil && l.drive.IsFull())
 	flushed, segments := l.flushedIndexes(), l.log.Segments()
+	states := l.stateSizes()
 	var size int64
 	for _, s := range segments {
 		size += s.Bytes
 	}
 	l.in.addCall(func(l *loop) {
-		l.trim.overLimit = size > l.logSizeLimit()
+		l.trim.stateBytes = 0
+		for _, bytes := range states {
+			l.trim.stateBytes += bytes
+		}
+		limit := l.logSizeLimit()
+		l.trim.overLimit = size > limit
+		logIsLarge := l.full.Load() || size > limit/2 || l.entryCount() > l.entryLimit()/2
+		for r, bytes := range states {
+			if !r.stopped {
+				l.trackAbsences(r, bytes, logIsLarge)
+			}
+		}
 		l.compactReplicas(flushed)
 		l.truncateLog(segments)
 	})
@@ -105,16 +122,25 @@ func (l *loop) checkStorage() {
 // The snapshot bytes are multiplied by the number of replicas on the drive. The replicas share one
 // log, so retaining the entries of one replica also retains the entries of all the others.
 func (l *loop) logSizeLimit() int64 {
-	var entries int64
-	for _, r := range l.replicas {
-		entries += int64(len(r.st.refs))
-	}
 	rows, bytes := l.snapshotProgress()
 	limit := catchUpLogFactor * l.cfg.LogBytes
-	if l.full.Load() || entries > maxCatchUpEntries+rows {
+	if l.full.Load() || l.entryCount() > l.entryLimit()+rows {
 		return limit
 	}
 	return max(limit, l.drive.CatchUpLogBytes) + bytes*int64(len(l.replicas))
+}
+
+// entryCount returns the number of entries that the replicas on the drive retain.
+func (l *loop) entryCount() (entries int64) {
+	for _, r := range l.replicas {
+		entries += int64(len(r.st.refs))
+	}
+	return entries
+}
+
+// entryLimit returns the limit of entryCount while no snapshot is being copied.
+func (l *loop) entryLimit() int64 {
+	return maxCatchUpEntries + min(l.trim.stateBytes/stateBytesPerEntry, maxExtraEntries)
 }
 
 // compactReplicas discards entries that this drive no longer needs and that followers are unlikely
@@ -137,12 +163,12 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 }
 
 // retentionIndex returns the index after which the log must retain entries for other members. It
-// considers members that are active or are catching up from a snapshot. Without this retention, a
+// considers members that are absent, active or catching up from a snapshot. Without this retention, a
 // snapshot would be outdated on arrival if more than KeepEntries entries were written during the
 // transfer. Retention is limited by the size of the whole log, because all replicas on the drive
 // share the log.
 func (l *loop) retentionIndex(r *replica) uint64 {
-	index := uint64(math.MaxUint64)
+	index := r.absenceIndex()
 	if !r.isLeader() || l.trim.overLimit {
 		return index
 	}

@@ -2,6 +2,7 @@ package kv
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -36,5 +37,26 @@ func TestRewriteLastLevelWritesNothingUnlessResultFits(t *testing.T) {
 	spare.Store(2*o.MemTableSize + 2*liveBytes)
 	if err := d.rewriteLastLevel(); !errors.Is(err, attempted) {
 		t.Errorf("with %d bytes to spare: %v, want a commit", spare.Load(), err)
+	}
+}
+
+func TestPrefixBytesBoundsTheLiveData(t *testing.T) {
+	t.Parallel()
+	const liveBytes, valueBytes = 4 << 20, 16 << 10
+	dir := t.TempDir()
+	d := openDB(t, dir)
+	for n := range 3 * liveBytes / valueBytes {
+		mustUpdate(t, d, func(txn *Txn) error { return txn.Set(fmt.Appendf(nil, "%d/%05d", n%3, n), make([]byte, valueBytes)) })
+	}
+	must(t, d.Close())
+	d = openDBWithOptions(t, manualOptions(dir))
+	must(t, d.flattenWhile(d.Err))
+	must(t, d.Close())
+	d = openDB(t, dir)
+	if low, high := d.PrefixBytes([]byte("1/")); low == 0 || low > liveBytes*11/10 || high < liveBytes {
+		t.Errorf("bounds %d and %d for %d bytes", low, high, liveBytes)
+	}
+	if low, high := d.PrefixBytes([]byte("3/")); low+high != 0 {
+		t.Errorf("bounds %d and %d for an unused prefix", low, high)
 	}
 }

@@ -69,3 +69,27 @@ func tablesWithPrefix(prefix []byte, tables []*tableHandle) (matching []*tableHa
 func comparePrefix(key, prefix []byte) int {
 	return bytes.Compare(key[:min(len(key), len(prefix))], prefix)
 }
+
+// PrefixBytes returns bounds of the size of the tables that hold the keys with a prefix. The lower
+// bound counts only the largest level, because the other levels may hold older versions of its keys.
+// It omits keys that are still in a memtable.
+func (d *DB) PrefixBytes(prefix []byte) (low, high int64) {
+	s := d.acquireTableSet()
+	defer d.releaseTableSet(s)
+	for level, tables := range s.levels {
+		if level > 0 {
+			from := sort.Search(len(tables), func(i int) bool { return comparePrefix(y.ParseKey(tables[i].t.Biggest()), prefix) >= 0 })
+			to := sort.Search(len(tables), func(i int) bool { return comparePrefix(y.ParseKey(tables[i].t.Smallest()), prefix) > 0 })
+			tables = tables[from:max(from, to)]
+		}
+		var exclusive int64
+		for _, h := range tablesWithPrefix(prefix, tables) {
+			high += h.t.Size()
+			if level > 0 && bytes.HasPrefix(h.t.Smallest(), prefix) && bytes.HasPrefix(h.t.Biggest(), prefix) {
+				exclusive += h.t.Size()
+			}
+		}
+		low = max(low, exclusive)
+	}
+	return low, high
+}
