@@ -15,6 +15,8 @@ const rootPolicy = "readwrite"
 
 func entityRef(k access.Kind, name string) entryRef { return entryRef{Kind: k.String(), Name: name} }
 
+func disabledGroupRef(name string) entryRef { return entryRef{Kind: entryDisabledGroup, Name: name} }
+
 func attachmentRef(e *access.Entity, arn string) entryRef {
 	return entryRef{Kind: entryAttachment, Owner: e.ID, Name: arn}
 }
@@ -29,7 +31,7 @@ func (u *userImport) createEntity(ctx context.Context, k access.Kind, name strin
 	e := &access.Entity{Kind: k, Account: u.account, Name: name, ID: "new " + k.String() + " " + name}
 	entry := &ledgerEntry{entryRef: entityRef(k, name), Root: k == access.User && name == u.root}
 	ok, err := u.create(ctx, entry, fmt.Sprintf("create %s %s", k, name), count, func() (err error) {
-		if e, err = u.to.Create(ctx, *e); err == nil {
+		if e, err = u.to.CreateMinIOEntity(ctx, *e); err == nil {
 			entry.ID = e.ID
 		}
 		return err
@@ -107,9 +109,7 @@ func (u *userImport) syncRootKeyUser(ctx context.Context) error {
 
 func (u *userImport) syncGroups(ctx context.Context) error {
 	for _, name := range sortedKeys(u.from.groups) {
-		if u.from.groups[name].Status == "disabled" {
-			u.addNote("group %s is disabled at the source and was not imported, because its members would gain its permissions", name)
-		} else if err := u.syncGroup(ctx, name); err != nil {
+		if err := u.syncGroup(ctx, name); err != nil {
 			return err
 		}
 	}
@@ -119,6 +119,11 @@ func (u *userImport) syncGroups(ctx context.Context) error {
 func (u *userImport) syncGroup(ctx context.Context, name string) error {
 	policies := u.from.groupPolicies[name].Policy
 	g, err := u.findOrCreateGroup(ctx, name)
+	disabled := u.from.groups[name].Status == "disabled"
+	u.wanted[disabledGroupRef(name)] = disabled
+	if g != nil && err == nil && disabled { // first, so that the group never grants its permissions
+		g, err = u.disableGroup(ctx, g)
+	}
 	denialsAttached := true
 	if g != nil && err == nil {
 		denialsAttached, err = u.attachPolicies(ctx, g, policies)
@@ -135,11 +140,35 @@ func (u *userImport) syncGroup(ctx context.Context, name string) error {
 				return err
 			}
 		}
-		if !denialsAttached || !joined && slices.ContainsFunc(policyNames(policies), u.from.hasDeny) {
+		if !denialsAttached || !joined && (disabled || slices.ContainsFunc(policyNames(policies), u.from.hasDeny)) {
 			u.unrestricted[member] = true
 		}
 	}
 	return nil
+}
+
+// disableGroup disables a group that is disabled at the source. It returns nil if the group stays
+// enabled. The ledger entry lets a later import enable the group again, without enabling a group
+// that an operator disabled in this cluster.
+func (u *userImport) disableGroup(ctx context.Context, g *access.Entity) (*access.Entity, error) {
+	u.addNote("group %s is disabled at the source, so its members have no permissions", g.Name)
+	if g.IsDisabled() {
+		return g, nil
+	}
+	if shared, err := u.hasLocalMembers(ctx, g); err != nil {
+		return nil, err
+	} else if shared {
+		u.keepAttachments(g)
+		u.addBlocker("group %s was not disabled, because it has members that were not imported: remove them and import again", g.Name)
+		return nil, nil //nolint:nilnil // the conflict is recorded
+	}
+	done, err := u.create(ctx, &ledgerEntry{entryRef: disabledGroupRef(g.Name), ID: g.ID}, "disable group "+g.Name, u.counterIfNew(g), func() error {
+		return u.to.SetGroupEnabled(ctx, u.account, g.Name, false)
+	})
+	if !done {
+		return nil, err
+	}
+	return g, err
 }
 
 // findOrCreateGroup returns the local group that corresponds to a source group, creating it if

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 )
 
@@ -38,7 +39,7 @@ func (u *userImport) isSameUser(ctx context.Context, name string, e *access.Enti
 // those that an earlier import added.
 func (u *userImport) isSameGroup(ctx context.Context, name string, g *access.Entity) (bool, error) {
 	members, err := u.to.Members(ctx, g)
-	if err != nil || len(g.Inline) > 0 || g.Name != name {
+	if err != nil || g.HasInlinePolicies() || g.Name != name {
 		return false, err
 	}
 	for _, m := range members {
@@ -57,16 +58,30 @@ func (u *userImport) isSameGroup(ctx context.Context, name string, g *access.Ent
 
 // policyNames splits a comma-separated list of policy names, as found in MinIO's user and group
 // policy mappings.
-func policyNames(list string) []string {
-	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
+func policyNames(list string) (names []string) {
+	for name := range strings.SplitSeq(list, ",") {
+		if name = strings.TrimSpace(name); name != "" {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 // isSameDocument reports whether two policies are equal except for the order of their lists, which
 // differs between MinIO's exports.
 func isSameDocument(a, b string) bool {
-	x, _ := decodeStatements(a)
-	y, _ := decodeStatements(b)
+	x, y := decodeObject(a), decodeObject(b)
 	return a == b || x != nil && y != nil && canonicalJSON(x) == canonicalJSON(y)
+}
+
+// decodeObject decodes a JSON object. It returns nil for any other text.
+func decodeObject(text string) (object map[string]any) {
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	if decoder.Decode(&object) != nil {
+		return nil
+	}
+	return object
 }
 
 // canonicalJSON returns a canonical string for a decoded JSON value. Arrays are treated as sets,
@@ -97,8 +112,7 @@ func isImportedCopy(local string, source json.RawMessage) bool {
 	if len(source) == 0 || string(source) == "null" {
 		return local == ""
 	}
-	t := translateMinIOPolicy(source, false)
-	copies := []string{convertForImport(source, false).text, t.text, t.unexpanded}
+	copies := append(miniopolicy.EarlierTranslations(source), translateKeyPolicy(source))
 	return slices.ContainsFunc(copies, func(doc string) bool { return doc != "" && isSameDocument(local, doc) })
 }
 
@@ -110,7 +124,9 @@ func matchesCannedPolicy(original, converted, cannedName string) bool {
 	here, _ := unconditionalActions(canned.Document)
 	there, plain := unconditionalActions(converted)
 	return coversCannedPolicy(original, cannedName) && (converted == "" || plain) &&
-		!slices.ContainsFunc(there, func(action string) bool { return strings.HasPrefix(action, "s3:") && !matchesAction(here, action) })
+		!slices.ContainsFunc(there, func(action string) bool {
+			return strings.HasPrefix(action, "s3:") && !miniopolicy.MatchesAction(here, action)
+		})
 }
 
 // coversCannedPolicy reports whether doc allows everything that the named built-in policy allows.
@@ -137,8 +153,11 @@ func unconditionalActions(doc string) (actions []string, unrestricted bool) {
 	}
 	everything := func(r string) bool { return r == "*" || r == "arn:aws:s3:::*" }
 	for _, s := range p.Statement {
+		if s["Effect"] == "Allow" && s["Resource"] == policy.AdminResource {
+			continue // a translated statement for MinIO's own services, which grants nothing
+		}
 		for field, v := range s {
-			switch values := toStrings(v); {
+			switch values := miniopolicy.Strings(v); {
 			case field == "Action":
 				actions = append(actions, values...)
 			case field == "Sid", field == "Effect" && v == "Allow", field == "Resource" && !slices.ContainsFunc(values, func(r string) bool { return !everything(r) }):
@@ -148,17 +167,4 @@ func unconditionalActions(doc string) (actions []string, unrestricted bool) {
 		}
 	}
 	return actions, true
-}
-
-// toStrings converts a decoded JSON string or array of strings to a slice.
-func toStrings(v any) (out []string) {
-	if one, ok := v.(string); ok {
-		return []string{one}
-	}
-	list, _ := v.([]any)
-	for _, x := range list {
-		s, _ := x.(string)
-		out = append(out, s)
-	}
-	return out
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
+	"holdfast/identity/policy"
 )
 
 // sourceKey is an access key as it should exist in this cluster.
@@ -28,7 +30,7 @@ func (u *userImport) syncKeys(ctx context.Context) error {
 			continue
 		}
 		if u.unrestricted[name] {
-			u.addBlocker("the keys of user %s are inactive because a policy with a Deny statement was not imported", name)
+			u.addBlocker("the keys of user %s are inactive because a policy with a Deny statement or a disabled group was not imported", name)
 		}
 		spec := access.KeySpec{AccessKey: name, SecretKey: u.from.users[name].SecretKey, Disabled: u.from.users[name].Status == "disabled" || u.unrestricted[name]}
 		if err := u.syncKey(ctx, &sourceKey{KeySpec: spec, user: u.users[name]}); err != nil {
@@ -78,11 +80,16 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 		u.addNote("access key %s is inactive because its user %s is disabled at the source", name, account.Parent)
 	}
 	if len(account.SessionPolicy) > 0 && string(account.SessionPolicy) != "null" {
-		// Never drop the session policy, because the key would then get all of its user's
-		// permissions.
-		key.Policy = cmp.Or(convertForImport(account.SessionPolicy, false).text, string(account.SessionPolicy))
+		key.Policy, key.PolicySource = translateKeyPolicy(account.SessionPolicy), string(policy.Compact(account.SessionPolicy))
 	}
 	return key
+}
+
+// translateKeyPolicy translates the policy of a service account. It never returns "", because a key
+// without a policy has all of its user's permissions.
+func translateKeyPolicy(doc []byte) string {
+	const denyAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
+	return cmp.Or(miniopolicy.Translate(doc, miniopolicy.ImportedUser).Text, denyAll)
 }
 
 // syncKey creates or updates an access key. A key that is invalid in this cluster is not marked as
@@ -145,6 +152,7 @@ func (u *userImport) updateKey(ctx context.Context, key *sourceKey, existing *ac
 		u.addNote("access key %s is active at the source, but was disabled in this cluster", key.AccessKey)
 	}
 	change := access.KeyChange{SecretKey: key.SecretKey, Policy: &key.Policy, Expires: &key.expires}
+	change.PolicySource = key.PolicySource
 	verb := "update"
 	switch {
 	case active == existing.Active && unchanged:

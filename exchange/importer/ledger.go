@@ -14,7 +14,7 @@ import (
 //
 //	source    the name of the source
 //	address   the URL of the source; the entry is ignored while the source has a different URL
-//	kind      user, group, policy, key, attachment or membership
+//	kind      user, group, policy, key, attachment, membership or disabled-group
 //	owner     unique ID of the user or group; attachments and memberships only
 //	name      the local name or access key, the attached policy's ARN, or the group's unique ID
 //	id        unique ID of the user, group or policy; for a key, its creation time, RFC 3339
@@ -35,6 +35,8 @@ const (
 	entryKey        = "key"
 	entryAttachment = "attachment"
 	entryMembership = "membership"
+	// entryDisabledGroup records that the import disabled a group.
+	entryDisabledGroup = "disabled-group"
 )
 
 // entryRef identifies a ledger entry within its source.

@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"slices"
 	"time"
 
 	"holdfast/exchange/client"
+	"holdfast/identity/miniopolicy"
 )
 
 // These types describe the files under iam-assets/ in a MinIO export. Each file holds one JSON
@@ -103,8 +103,7 @@ func (e *minioExport) hasServiceAccounts(parent string) bool {
 
 // hasDeny reports whether the named policy has a Deny statement for anything but admin actions.
 func (e *minioExport) hasDeny(policyName string) bool {
-	_, statements := decodeStatements(string(e.policies[policyName]))
-	return slices.ContainsFunc(statements, func(s statement) bool { return s["Effect"] == "Deny" && !isAdminOnly(toStrings(s["Action"])) })
+	return miniopolicy.HasDeny(e.policies[policyName])
 }
 
 // mappedPolicies returns the names of the policies that are attached to at least one user or group.

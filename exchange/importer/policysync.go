@@ -4,9 +4,9 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 )
 
@@ -34,33 +34,33 @@ func (u *userImport) syncPolicies(ctx context.Context) error {
 // only if it is attached to a user or group.
 func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) error {
 	original := u.from.policies[name]
-	doc := convertForImport(original, false)
+	doc := miniopolicy.Translate(original, miniopolicy.ImportedUser)
 	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, name))
 	switch {
 	case err != nil:
 		return err
-	case here != nil && here.Account == builtInAccount && matchesCannedPolicy(string(original), doc.text, name):
+	case here != nil && here.Account == builtInAccount && matchesCannedPolicy(string(original), doc.Text, name):
 		u.policies[name] = here.ARN()
 		return nil
 	case here != nil && here.Account == builtInAccount && !mapped:
 		return nil
 	}
-	for _, text := range doc.notes() {
+	for _, text := range doc.Notes {
 		u.addNote("policy %s: %s", name, text)
 	}
-	if doc.text == "" {
+	if doc.Text == "" {
 		return nil
 	}
 	report := u.addNote
 	if mapped {
 		report = u.addBlocker
 	}
-	if _, err := policy.Compile([]byte(doc.text), policy.Rules{Name: name}); err != nil {
+	if _, err := policy.Compile([]byte(doc.Text), policy.Rules{Name: name, MaxSize: miniopolicy.MaxSize}); err != nil {
 		report("policy %s was not imported: %v", name, err)
 		return nil
 	}
 	for _, local := range u.candidateNames(name, mapped) {
-		if done, err := u.tryMapPolicy(ctx, name, local, doc.text); err != nil || done {
+		if done, err := u.tryMapPolicy(ctx, name, local, doc.Text); err != nil || done {
 			if local != name && u.policies[name] != "" {
 				u.addNote("policy %s is named %s here, because the local policy %s grants different permissions", name, local, name)
 			}
@@ -91,10 +91,11 @@ func (u *userImport) tryMapPolicy(ctx context.Context, name, localName, doc stri
 	if err != nil || here != nil && here.Account == builtInAccount {
 		return false, err
 	}
+	source := string(u.from.policies[name])
 	if here == nil {
 		entry := &ledgerEntry{entryRef: policyRef(localName), Origin: name}
 		created, err := u.create(ctx, entry, "create policy "+localName, &u.out.Policies, func() error {
-			m, err := u.to.CreatePolicy(ctx, access.ManagedPolicy{Account: u.account, Name: localName, Description: "imported"}, doc)
+			m, err := u.to.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: u.account, Name: localName, Description: "imported"}, doc, source)
 			if err == nil {
 				entry.ID, entry.Version = m.ID, m.Default
 			}
@@ -115,7 +116,9 @@ func (u *userImport) tryMapPolicy(ctx context.Context, name, localName, doc stri
 		u.out.Kept++
 	case entry.Origin == name && (exclusive || u.switched):
 		entry.Version = fmt.Sprint("v", here.Last+1)
-		_, err = u.create(ctx, &entry, "update policy "+localName, nil, func() error { return u.to.ReplacePolicy(ctx, u.account, here.ARN(), doc) })
+		_, err = u.create(ctx, &entry, "update policy "+localName, nil, func() error {
+			return u.to.ReplaceMinIOPolicy(ctx, u.account, here.ARN(), doc, source)
+		})
 	case isImportedCopy(current.Document, u.from.policies[name]):
 		u.out.Kept++
 		u.addNote("policy %s already exists without the entries that MinIO implies: delete it and import again if users lack access", localName)
@@ -146,4 +149,7 @@ func (u *userImport) isExclusivePolicy(ctx context.Context, m *access.ManagedPol
 }
 
 // policyNameOf returns the name in a policy ARN.
-func policyNameOf(arn string) string { return arn[strings.LastIndexByte(arn, '/')+1:] }
+func policyNameOf(arn string) string {
+	_, _, name, _ := access.ParseARN(arn)
+	return name
+}

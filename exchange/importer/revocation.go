@@ -48,9 +48,8 @@ func (u *userImport) keepAttachments(e *access.Entity) {
 func (u *userImport) retainLocallyUsed(ctx context.Context) error {
 	for _, ref := range slices.Concat(u.ledger.sortedRefs(entryUser), u.ledger.sortedRefs(entryGroup)) {
 		_, user := u.from.users[ref.Name]
-		group, exists := u.from.groups[ref.Name]
-		if ref.Kind == entryUser && (user || ref.Name == u.root && u.from.hasServiceAccounts(u.root)) ||
-			ref.Kind == entryGroup && exists && group.Status != "disabled" {
+		_, group := u.from.groups[ref.Name]
+		if ref.Kind == entryUser && (user || ref.Name == u.root && u.from.hasServiceAccounts(u.root)) || ref.Kind == entryGroup && group {
 			continue
 		}
 		e, found, err := u.to.FindByID(ctx, u.ledger.entries[ref].ID)
@@ -69,10 +68,12 @@ func (u *userImport) retainIfUsed(ctx context.Context, ref entryRef, e *access.E
 	if err == nil && !used {
 		used, err = u.hasLocalMembers(ctx, e)
 	}
-	if err != nil || !used && len(e.Inline) == 0 {
+	if err != nil || !used && !e.HasInlinePolicies() {
 		return err
 	}
-	u.wanted[ref] = true
+	if u.wanted[ref] = true; e.IsDisabled() {
+		u.wanted[disabledGroupRef(ref.Name)] = true
+	}
 	u.addNote("%s %s was removed at the source, but is kept because keys, members or policies were added to it here: delete it if you do not need it", e.Kind, e.Name)
 	for link := range u.ledger.entries {
 		if link.Owner != e.ID {
@@ -88,7 +89,7 @@ func (u *userImport) retainIfUsed(ctx context.Context, ref entryRef, e *access.E
 // removeUnwanted removes the imported items that the source no longer has. Keys are removed first,
 // so that no key is still valid when a Deny statement is detached from its user.
 func (u *userImport) removeUnwanted(ctx context.Context) error {
-	for _, kind := range []string{entryKey, entryUser, entryGroup, entryMembership, entryAttachment, entryPolicy} {
+	for _, kind := range []string{entryKey, entryUser, entryGroup, entryMembership, entryAttachment, entryDisabledGroup, entryPolicy} {
 		for _, ref := range u.ledger.sortedRefs(kind) {
 			if u.wanted[ref] {
 				continue
@@ -137,6 +138,10 @@ func (u *userImport) findRemoval(ctx context.Context, ref entryRef) (removal, er
 		return removal{fmt.Sprintf("detach policy %s from %s %s", policyNameOf(ref.Name), e.Kind, e.Name), func() error {
 			return u.to.Detach(ctx, u.account, e.Kind, e.Name, ref.Name)
 		}}, nil
+	case ref.Kind == entryDisabledGroup && !e.IsDisabled():
+		return removal{}, nil
+	case ref.Kind == entryDisabledGroup:
+		return removal{"enable group " + e.Name, func() error { return u.to.SetGroupEnabled(ctx, u.account, e.Name, true) }}, nil
 	case ref.Kind == entryMembership:
 		g, found, err := u.to.FindByID(ctx, ref.Name)
 		if err != nil || !found || !slices.Contains(e.Groups, g.ID) {
@@ -208,7 +213,10 @@ func (u *userImport) reportExtraPermissions(ctx context.Context, user *access.En
 		}
 	}
 	for _, e := range entities {
-		names := e.InlinePolicyNames()
+		var names []string
+		if e.HasInlinePolicies() {
+			names = e.InlinePolicyNames()
+		}
 		for _, a := range e.Attached {
 			if isExtra(attachmentRef(e, a.ARN)) {
 				names = append(names, policyNameOf(a.ARN))

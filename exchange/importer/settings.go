@@ -20,6 +20,7 @@ import (
 	"holdfast/bucket/tagging"
 	"holdfast/bucket/versioning"
 	"holdfast/exchange/client"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 	"holdfast/internal/xmlio"
 )
@@ -117,8 +118,8 @@ func convertPolicy(ctx context.Context, src *remote, doc []byte) (convertedSetti
 		}
 		return convertedSetting{text: doc}, err
 	}
-	t := convertForImport(doc, true)
-	return convertedSetting{text: []byte(t.text), notes: t.notes()}, nil
+	t := miniopolicy.Translate(doc, miniopolicy.ImportedBucket)
+	return convertedSetting{text: []byte(t.Text), notes: t.Notes}, nil
 }
 
 func checkPolicy(bucket, doc string) error {

@@ -38,13 +38,13 @@ func (s *Store) addBuiltInPolicies() error {
 	return nil
 }
 
-// validatePolicyName validates the name of a new managed policy. It rejects the names of the
-// administrative policies, because an account's policy would shadow the built-in policy.
-func validatePolicyName(name string) error {
+// checkReservedPolicyName rejects the names of the administrative policies for a new managed
+// policy, because an account's policy would shadow the built-in policy.
+func checkReservedPolicyName(name string) error {
 	if strings.EqualFold(name, policy.ClusterViewer) || strings.EqualFold(name, policy.ClusterOperator) {
 		return newError(CodeInvalidInput, "The name %s is reserved for a built-in policy.", name)
 	}
-	return validateName("policyName", name, 128)
+	return nil
 }
 
 // isAdminAttachment reports whether the attachment references one of this cluster's administrative

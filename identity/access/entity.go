@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"holdfast/identity/policy"
+	"holdfast/internal/release"
 )
 
 // Limits, in seconds, for a role's maximum session duration and maximum sign-in duration.
@@ -25,6 +26,12 @@ func (s *Store) Create(ctx context.Context, e Entity) (*Entity, error) {
 	if err := validateName(t.field, e.Name, t.maxNameLen); err != nil {
 		return nil, err
 	}
+	return s.createEntity(ctx, e)
+}
+
+// createEntity creates an entity whose name has been validated.
+func (s *Store) createEntity(ctx context.Context, e Entity) (*Entity, error) {
+	t := traits[e.Kind]
 	if err := validatePath(&e.Path); err != nil {
 		return nil, err
 	}
@@ -225,6 +232,11 @@ func (s *Store) Attach(ctx context.Context, account string, k Kind, name, arn st
 		if err != nil {
 			return err
 		}
+		if m.Account != account && policy.MinIOName(arn) != "" {
+			if err := s.requireLevel(release.MinIOIdentities, "The policy "+m.Name); err != nil {
+				return err
+			}
+		}
 		if k == Role && m.administrative && !n.isAdministrator(e) {
 			e.Promoted = s.cfg.Now().Unix()
 		}
@@ -332,7 +344,7 @@ func (s *snapshot) checkDeletable(e *Entity, keyCount int) error {
 	switch {
 	case len(e.Attached) > 0 && len(s.attachedPolicies(e.Account, e.Attached)) > 0:
 		return newError(CodeDeleteConflict, "Cannot delete entity, must detach all policies first.")
-	case len(e.Inline) > 0:
+	case e.HasInlinePolicies():
 		return newError(CodeDeleteConflict, "Cannot delete entity, must delete policies first.")
 	case e.Kind == Group && len(s.members(e)) > 0, e.Kind == User && slices.ContainsFunc(e.Groups, func(id string) bool { return s.byID[id] != nil }):
 		return newError(CodeDeleteConflict, "Cannot delete entity, must remove users from group first.")

@@ -213,7 +213,7 @@ func (j *importJob) importPolicy(c *changeSet, m *ManagedPolicy) (importOutcome,
 		return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 	}
 	v, _ := m.Version(m.Default)
-	if err := errors.Join(validatePolicyName(m.Name), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
+	if err := errors.Join(j.store.validateMinIOPolicyName(m.Name), validatePath(&m.Path), validateTags(m.Tags), validateStoredPolicy(v.Document, policy.Rules{Name: m.Name})); err != nil {
 		j.ids[m.ID] = ""
 		return importOutcome{note: what}, err
 	}
@@ -254,7 +254,7 @@ func (j *importJob) importEntity(c *changeSet, e *Entity) (importOutcome, error)
 	if j.isAccountMissing(c, e.Account) {
 		return importOutcome{note: what + " was not imported because its account was not imported"}, nil
 	}
-	if err := errors.Join(validateName(t.field, e.Name, t.maxNameLen), validatePath(&e.Path), e.validateAttributes(), e.validatePolicies()); err != nil {
+	if err := errors.Join(j.store.validateMinIOEntityName(e), validatePath(&e.Path), e.validateAttributes(), e.validatePolicies()); err != nil {
 		j.ids[e.ID] = ""
 		return importOutcome{note: what}, err
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 	"holdfast/identity/sigv4"
 	"holdfast/proto/metapb"
@@ -62,11 +63,14 @@ func errKeyNotFound(accessKey string) error {
 	return &Error{Code: CodeNoSuchEntity, Message: fmt.Sprintf("The Access Key with id %s cannot be found.", accessKey), Missing: "access key"}
 }
 
-// KeyLabels holds the optional name and description of an access key. They have no effect on
+// KeyLabels holds the optional descriptive fields of an access key. They have no effect on
 // authorization. Releases before 0.4.0 ignore them, and discard them when they update the key.
 type KeyLabels struct {
 	Name        string `json:"name,omitempty"`
 	Description string `json:"description,omitempty"`
+	// PolicySource is the MinIO policy that the key's policy was translated from, or "". Releases
+	// before 0.5.0 discard it.
+	PolicySource string `json:"policy_source,omitempty"`
 }
 
 // KeySpec describes an access key to create. If both AccessKey and SecretKey are empty, they are
@@ -84,8 +88,8 @@ func (s KeySpec) Format(f fmt.State, _ rune) { _, _ = f.Write([]byte("REDACTED")
 func (s *Store) validateKeySpec(spec KeySpec) error {
 	k, secret := spec.AccessKey, spec.SecretKey
 	switch {
-	case len(k) < minAccessKey || !isValidName(k, "._@+-", maxAccessKey):
-		return newError(CodeInvalidInput, "An access key must consist of %d to %d letters, digits or the characters . _ @ + -", minAccessKey, maxAccessKey)
+	case len(k) < minAccessKey || !isValidName(k, keyPunctuation, maxAccessKey):
+		return newError(CodeInvalidInput, "An access key must consist of %d to %d letters, digits or the characters %s", minAccessKey, maxAccessKey, keyPunctuation)
 	case strings.HasPrefix(k, prefixSession):
 		return newError(CodeInvalidInput, "Access keys that start with %s are reserved for sessions.", prefixSession)
 	case len(secret) < minSecret || len(secret) > maxSecret || strings.ContainsFunc(secret, func(r rune) bool { return r <= ' ' || r > '~' }):
@@ -134,6 +138,9 @@ func (s *Store) validateKeyRestrictions(doc *keyDoc, checkExpiry bool) error {
 	}
 	if len(doc.Name) > maxKeyName || len(doc.Description) > maxDescription {
 		return newError(CodeInvalidInput, "The name of a key can have at most %d bytes, and its description at most %d.", maxKeyName, maxDescription)
+	}
+	if len(doc.PolicySource) > miniopolicy.MaxSize {
+		return errQuotaExceeded("PolicySize", miniopolicy.MaxSize)
 	}
 	if doc.Policy == "" {
 		return nil
@@ -273,7 +280,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 			d.Expires = *change.Expires
 		}
 		if change.Policy != nil {
-			d.Policy = *change.Policy
+			d.Policy, d.PolicySource = *change.Policy, change.PolicySource
 		}
 		d.Name, d.Description = cmp.Or(change.Name, d.Name), cmp.Or(change.Description, d.Description)
 		if change.SecretKey != "" {

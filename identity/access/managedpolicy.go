@@ -13,9 +13,17 @@ import (
 // CreatePolicy creates a managed policy with doc as its first version. The account, name, path,
 // description and tags are taken from spec.
 func (s *Store) CreatePolicy(ctx context.Context, spec ManagedPolicy, doc string) (*ManagedPolicy, error) {
-	if err := validatePolicyName(spec.Name); err != nil {
+	if err := cmp.Or(checkReservedPolicyName(spec.Name), validateName("policyName", spec.Name, 128)); err != nil {
 		return nil, err
 	}
+	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: spec.Name}); err != nil {
+		return nil, err
+	}
+	return s.createPolicy(ctx, spec, Version{Document: doc})
+}
+
+// createPolicy creates a policy whose name and first version have been validated.
+func (s *Store) createPolicy(ctx context.Context, spec ManagedPolicy, first Version) (*ManagedPolicy, error) {
 	if err := validatePath(&spec.Path); err != nil {
 		return nil, err
 	}
@@ -25,16 +33,14 @@ func (s *Store) CreatePolicy(ctx context.Context, spec ManagedPolicy, doc string
 	if len(spec.Description) > maxDescription {
 		return nil, newError(CodeValidation, "Value at 'description' failed to satisfy constraint: Member must have length less than or equal to %d", maxDescription)
 	}
-	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: spec.Name}); err != nil {
-		return nil, err
-	}
 	id, err := randomString(s.cfg.Rand, prefixPolicy, idAlphabet, idLen)
 	if err != nil {
 		return nil, err
 	}
 	now := s.cfg.Now().UTC()
 	spec.ID, spec.Created, spec.Updated, spec.Default, spec.Last = id, now, now, "v1", 1
-	spec.Versions = []Version{{"v1", now, doc}}
+	first.ID, first.Created = spec.Default, now
+	spec.Versions = []Version{first}
 	return &spec, s.transact(ctx, func(c *changeSet) error {
 		if _, ok := c.snap.enabledAccount(spec.Account); !ok {
 			return errNotFound("account", spec.Account)
@@ -154,21 +160,27 @@ func (s *Store) AttachmentCounts(ctx context.Context, account string) (map[Attac
 
 // AddVersion adds a version to a managed policy, and optionally makes it the default.
 func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, setDefault bool) (Version, error) {
-	return s.addVersion(ctx, account, arn, doc, setDefault, false)
-}
-
-func (s *Store) addVersion(ctx context.Context, account, arn, doc string, setDefault, evictOldest bool) (v Version, err error) {
 	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
 		return Version{}, err
 	}
-	err = s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
+	return s.addVersion(ctx, account, arn, Version{Document: doc}, setDefault, false)
+}
+
+// addVersion assigns an ID to a validated version and adds it to a policy.
+func (s *Store) addVersion(ctx context.Context, account, arn string, v Version, setDefault, evictOldest bool) (Version, error) {
+	err := s.updatePolicy(ctx, account, arn, func(m *ManagedPolicy) error {
 		if full := len(m.Versions) >= maxVersions; full && evictOldest {
 			m.Versions = slices.Delete(m.Versions, 0, 1)
 		} else if full {
 			return newError(CodeLimitExceeded, "A managed policy can have up to %d versions. Before you create a new version, you must delete an existing version.", maxVersions)
 		}
 		m.Last++
-		v = Version{"v" + strconv.Itoa(m.Last), s.cfg.Now().UTC(), doc}
+		v.ID, v.Created = "v"+strconv.Itoa(m.Last), s.cfg.Now().UTC()
+		if v.Source != "" { // keep one source, so that the record fits in a document
+			for i := range m.Versions {
+				m.Versions[i].Source = ""
+			}
+		}
 		m.Versions, m.Updated = append(m.Versions, v), v.Created
 		if setDefault {
 			m.Default = v.ID
@@ -181,7 +193,10 @@ func (s *Store) addVersion(ctx context.Context, account, arn, doc string, setDef
 // ReplacePolicy adds a version to a managed policy and makes it the default. If the policy already
 // has maxVersions versions, the oldest is deleted.
 func (s *Store) ReplacePolicy(ctx context.Context, account, arn, doc string) error {
-	_, err := s.addVersion(ctx, account, arn, doc, true, true)
+	_, err := policy.Compile([]byte(doc), policy.Rules{})
+	if err == nil {
+		_, err = s.addVersion(ctx, account, arn, Version{Document: doc}, true, true)
+	}
 	return err
 }
 
@@ -251,6 +266,10 @@ func (s *snapshot) modifiablePolicy(account, arn string) (*ManagedPolicy, error)
 // DeletePolicy deletes a managed policy. Unless force is set, the policy must be unattached and
 // have only one version.
 func (s *Store) DeletePolicy(ctx context.Context, account, arn string, force bool) error {
+	return s.deletePolicy(ctx, account, arn, force, force)
+}
+
+func (s *Store) deletePolicy(ctx context.Context, account, arn string, evenIfAttached, withVersions bool) error {
 	return s.transact(ctx, func(c *changeSet) error {
 		m, err := c.snap.modifiablePolicy(account, arn)
 		if IsNotFound(err) {
@@ -259,9 +278,9 @@ func (s *Store) DeletePolicy(ctx context.Context, account, arn string, force boo
 		switch {
 		case err != nil:
 			return err
-		case !force && len(c.snap.entitiesWithPolicy(account, m)) > 0:
+		case !evenIfAttached && len(c.snap.entitiesWithPolicy(account, m)) > 0:
 			return newError(CodeDeleteConflict, "Cannot delete a policy attached to entities.")
-		case !force && len(m.Versions) > 1:
+		case !withVersions && len(m.Versions) > 1:
 			return newError(CodeDeleteConflict, "This policy has more than one version. Before you delete a policy, you must delete the policy's versions. The default version is deleted with the policy.")
 		}
 		c.delete(tablePolicies, documentName(account, m.Name))

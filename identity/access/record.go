@@ -201,6 +201,9 @@ type Version struct {
 	ID       string    `json:"id"` // v1, v2 and so on; never reused
 	Created  time.Time `json:"created"`
 	Document string    `json:"document"`
+	// Source is the MinIO policy that Document was translated from, or "". It has no effect on
+	// authorization. Releases before 0.5.0 discard it when they update the policy.
+	Source string `json:"source,omitempty"`
 }
 
 // ManagedPolicy is a policy that can be attached to any number of entities in its account.

@@ -133,6 +133,9 @@ const (
 	// Shapes is the level at which groups count their data records by the distribution of the shards
 	// over nodes and zones.
 	Shapes Level = 5
+	// MinIOIdentities is the level at which users, groups and policies can have names that IAM does not
+	// allow, groups can be disabled, and the built-in policies with MinIO's implied permissions exist.
+	MinIOIdentities Level = 5
 )
 
 // The range of levels that this program supports.

@@ -28,6 +28,7 @@ func layers() [][]string {
 		{"exchange/replicator"},
 		{"exchange/client"},
 		{"identity/access"},
+		{"identity/miniopolicy"},
 		{"identity/sigv4", "identity/policy", "identity/oidc"},
 		{"object"},
 		{"object/ciphertext"},

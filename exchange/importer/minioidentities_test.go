@@ -1,0 +1,55 @@
+package importer_test
+
+import (
+	"strings"
+	"testing"
+
+	"holdfast/identity/access"
+)
+
+// In MinIO, a member of a disabled group also loses the permissions of its own policies.
+func TestImportFollowsGroupStatus(t *testing.T) {
+	t.Parallel()
+	u := newUserTrial(t)
+	u.edit("groups.json", `{"team"`, `{"on leave":{"status":"disabled","members":["ann"]},"team"`)
+	u.run()
+	u.wantReaders("bob")
+	u.run()
+	u.wantReaders("bob")
+	u.edit("groups.json", `"disabled"`, `"enabled"`)
+	u.run()
+	u.wantReaders("ann bob svc")
+
+	must(t, u.to.Access.SetGroupEnabled(t.Context(), u.account, "team", false))
+	u.run()
+	u.wantReaders("ann svc") // disabled locally
+}
+
+func TestImportAcceptsMinIOPolicyNames(t *testing.T) {
+	t.Parallel()
+	u := newUserTrial(t)
+	doc := strings.Replace(photosPolicy(`"s3:GetObjectVersion"`), `"Effect"`, `"Sid":"read-old versions","Effect"`, 1)
+	u.edit("policies.json", `{"photos"`, `{"team/read photos":`+doc+`,"photos"`)
+	u.edit("group_mappings.json", `"read"`, `"team/read photos"`)
+	u.run()
+	u.wantReaders("ann bob svc")
+	u.edit("group_mappings.json", `"team/read photos"`, `""`)
+	u.edit("policies.json", `"team/read photos":`+doc+`,`, ``)
+	u.run()
+	u.wantReaders("ann svc")
+	if _, err := u.to.Access.PolicyByName(t.Context(), u.account, "team/read photos"); !access.IsNotFound(err) {
+		t.Errorf("the removed policy: %v", err)
+	}
+}
+
+func TestImportMapsConsoleAdminToBuiltInPolicy(t *testing.T) {
+	t.Parallel()
+	u := newUserTrial(t)
+	u.edit("policies.json", `{"photos"`, `{"consoleAdmin":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["admin:*"]},
+		{"Effect":"Allow","Action":["kms:*"]},{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::*"]}]},"photos"`)
+	u.edit("user_mappings.json", `"photos"`, `"consoleAdmin"`)
+	if notes := u.run(); strings.Contains(notes, "consoleAdmin") {
+		t.Errorf("notes: %s", notes)
+	}
+	u.wantReaders("ann bob svc")
+}

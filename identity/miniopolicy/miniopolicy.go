@@ -1,0 +1,188 @@
+// Package miniopolicy translates policies that were written for MinIO into IAM documents with the
+// same meaning. It is used by the importer and by MinIO's admin API.
+//
+// A translation has three steps: syntax.go converts the syntax that IAM rejects, implied.go adds the
+// actions and resources that MinIO implies, and tags.go allows tags on uploads and copies. If a
+// statement is ambiguous, the more restrictive interpretation is used. The result uses only syntax
+// that all releases of Holdfast can evaluate.
+//
+// The package does not validate documents. An invalid document stays invalid, so that
+// policy.Compile reports the error.
+package miniopolicy
+
+import (
+	"encoding/json"
+	"path"
+	"slices"
+	"strings"
+)
+
+// MaxSize is the maximum size of a translated user policy in bytes, excluding white space. MinIO
+// accepts 20 KiB, and the translation adds entries.
+const MaxSize = 32 << 10
+
+// Use specifies where a policy comes from and what it applies to.
+type Use uint8
+
+const (
+	// ImportedUser is the policy of a user, group or service account in an import.
+	ImportedUser Use = iota
+	// ImportedBucket is a bucket policy in an import.
+	ImportedBucket
+	// AdminAPI is a policy that a client stores through MinIO's admin API. Its author may have written
+	// it for Holdfast, so the translation keeps the entries that have no effect in MinIO.
+	AdminAPI
+)
+
+// Translation is a MinIO policy rewritten to have the same meaning in Holdfast.
+type Translation struct {
+	// Text is the IAM document. It is empty if an imported policy has no statement with an effect.
+	Text string
+	// Notes describes the changes and the remaining differences, for the operator.
+	Notes []string
+}
+
+// translator holds a policy during its translation.
+type translator struct {
+	use        Use
+	text       string // the document as of the last call to encode
+	top        map[string]any
+	statements []statement
+	changed    bool // text is outdated
+	added      []string
+	notes      []string
+}
+
+// Translate translates a policy.
+func Translate(doc []byte, use Use) Translation {
+	t := newTranslator(doc, use)
+	if t.top == nil {
+		return Translation{Text: t.text}
+	}
+	t.convertSyntax()
+	if use != AdminAPI {
+		t.removeIneffectiveActions()
+	}
+	t.addImplied(slices.Concat(versionActions, otherImpliedActions))
+	t.addUploadTags()
+	if len(t.added) > 0 {
+		t.notes = append(t.notes, "added entries that MinIO implies: "+strings.Join(sortedSet(t.added), ", "))
+	}
+	return Translation{t.encode(), t.notes}
+}
+
+// EarlierTranslations returns the documents that imports by releases up to 0.4.0 stored for a user
+// policy.
+func EarlierTranslations(doc []byte) []string {
+	t := newTranslator(doc, ImportedUser)
+	if t.top == nil {
+		return []string{t.text}
+	}
+	t.convertSyntax()
+	unexpanded := t.encode()
+	t.addImplied(versionActions)
+	withoutTags := t.encode()
+	t.addUploadTags()
+	return []string{unexpanded, withoutTags, t.encode()}
+}
+
+// HasDeny reports whether a policy has a Deny statement for anything but admin actions.
+func HasDeny(doc []byte) bool {
+	return slices.ContainsFunc(newTranslator(doc, ImportedUser).statements, func(s statement) bool {
+		return s["Effect"] == "Deny" && !s.hasOnlyActionsOf("admin")
+	})
+}
+
+// newTranslator decodes doc. The result has no top element unless doc is an object whose statements
+// are objects.
+func newTranslator(doc []byte, use Use) *translator {
+	t := &translator{use: use, text: string(doc)}
+	var top map[string]any
+	decoder := json.NewDecoder(strings.NewReader(t.text))
+	decoder.UseNumber() // keep the numbers in conditions exact
+	if !json.Valid(doc) || decoder.Decode(&top) != nil {
+		return t
+	}
+	t.correctCase(top, "Version", "Id", "Statement")
+	for _, v := range asList(top["Statement"]) {
+		s, ok := v.(map[string]any)
+		if !ok {
+			return t
+		}
+		t.correctCase(s, "Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource", "Condition")
+		t.statements = append(t.statements, s)
+	}
+	if len(t.statements) > 0 {
+		t.top = top
+	}
+	return t
+}
+
+// encode returns the current document, which is the original text if nothing has changed.
+func (t *translator) encode() string {
+	if len(t.statements) == 0 {
+		return ""
+	}
+	if t.changed {
+		t.top["Statement"] = t.statements
+		text, _ := json.Marshal(t.top) // cannot fail: the values came from JSON
+		t.text, t.changed = string(text), false
+	}
+	return t.text
+}
+
+// statement is a decoded policy statement.
+type statement map[string]any
+
+// matches reports whether the statement applies to an action.
+func (s statement) matches(action string) bool {
+	if excluded, ok := s["NotAction"]; ok {
+		return !MatchesAction(Strings(excluded), action)
+	}
+	return MatchesAction(Strings(s["Action"]), action)
+}
+
+// allows reports whether the statement is an Allow statement that applies to an action.
+func (s statement) allows(action string) bool { return s["Effect"] == "Allow" && s.matches(action) }
+
+// hasOnlyActionsOf reports whether the statement lists actions, and all of them belong to the given
+// services.
+func (s statement) hasOnlyActionsOf(services ...string) bool {
+	actions := Strings(s["Action"])
+	return len(actions) > 0 && !slices.ContainsFunc(actions, func(action string) bool {
+		service, _, _ := strings.Cut(strings.ToLower(action), ":")
+		return !slices.Contains(services, service)
+	})
+}
+
+// MatchesAction reports whether the action matches any of the patterns, which may contain
+// wildcards.
+func MatchesAction(patterns []string, action string) bool {
+	return slices.ContainsFunc(patterns, func(pattern string) bool {
+		ok, err := path.Match(strings.ToLower(pattern), strings.ToLower(action))
+		return ok && err == nil
+	})
+}
+
+// Strings converts a decoded JSON string or array of strings to a slice. Values of other types
+// become empty strings, which are invalid in a policy.
+func Strings(element any) (out []string) {
+	if list, ok := element.([]string); ok {
+		return slices.Clone(list)
+	}
+	for _, v := range asList(element) {
+		s, _ := v.(string)
+		out = append(out, s)
+	}
+	return out
+}
+
+// asList returns the values of an element that can be either a single value or an array.
+func asList(element any) []any {
+	if list, ok := element.([]any); ok || element == nil {
+		return list
+	}
+	return []any{element}
+}
+
+func sortedSet(list []string) []string { return slices.Compact(slices.Sorted(slices.Values(list))) }
