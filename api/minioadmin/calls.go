@@ -5,11 +5,14 @@ import (
 	"context"
 	"math"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"holdfast/cluster/operations"
 	"holdfast/identity/policy"
+	"holdfast/internal/wait"
 )
 
 // callTable returns all endpoints. Each key consists of an HTTP method and a path relative to v3/.
@@ -129,9 +132,34 @@ type serverInfo struct {
 	Pool     int               `json:"poolNumber"`
 }
 
+const (
+	// leaderTimeout is how long the info call waits for an election to finish.
+	leaderTimeout      = 10 * time.Second
+	leaderPollInterval = 500 * time.Millisecond
+)
+
+// statusWithLeaders returns the cluster status as soon as all metadata groups have a leader. Its
+// error has status 500, because clients retry a call for minutes after status 503.
+func (s *Server) statusWithLeaders(ctx context.Context) (operations.Status, error) {
+	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	defer cancel()
+	for {
+		st := s.cfg.Cluster.Status(ctx)
+		if !slices.ContainsFunc(st.Groups, func(g operations.GroupStatus) bool { return g.Leader == "" }) {
+			return st, nil
+		}
+		if wait.Sleep(ctx, leaderPollInterval) != nil {
+			return st, newAPIError(http.StatusInternalServerError, "ServiceUnavailable", "A metadata group has no leader, so the cluster may have lost its quorum. %s", adviceStatus)
+		}
+	}
+}
+
 // clusterInfo returns the cluster status in MinIO's format, as one pool with one erasure set.
 func (s *Server) clusterInfo(ctx context.Context, _ *request) (any, error) {
-	st := s.cfg.Cluster.Status(ctx)
+	st, err := s.statusWithLeaders(ctx)
+	if err != nil {
+		return nil, err
+	}
 	buckets, total, err := s.usageByBucket(ctx)
 	if err != nil {
 		return nil, err

@@ -17,7 +17,11 @@ func (s *Server) groupInfo(ctx context.Context, r *request) (any, error) {
 	}
 	members, err := s.cfg.Users.Members(ctx, g)
 	policies := strings.Join(attachedPolicyNames(g), ",")
-	return map[string]any{"name": g.Name, "status": enabled, "members": entityNames(members), "policy": policies, "updatedAt": g.Created}, err
+	status := enabled
+	if g.IsDisabled() {
+		status = disabled
+	}
+	return map[string]any{"name": g.Name, "status": status, "members": entityNames(members), "policy": policies, "updatedAt": g.Created}, err
 }
 
 func (s *Server) listGroups(ctx context.Context, _ *request) (any, error) {
@@ -67,8 +71,8 @@ func (s *Server) updateGroup(ctx context.Context, r *request) (any, error) {
 	update := s.cfg.Users.RemoveUserFromGroup
 	if !body.IsRemove {
 		update = s.cfg.Users.AddUserToGroup
-		_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.Group, Account: s.operatorAccountID(), Name: body.Group})
-		if e, ok := access.AsError(err); err != nil && (!ok || e.Code != access.CodeAlreadyExists) {
+		_, err := s.cfg.Users.CreateMinIOEntity(ctx, access.Entity{Kind: access.Group, Account: s.operatorAccountID(), Name: body.Group})
+		if err != nil && !hasCode(err, access.CodeAlreadyExists) {
 			return nil, err
 		}
 	}
@@ -99,15 +103,15 @@ func (s *Server) deleteEmptyGroup(ctx context.Context, g *access.Entity) error {
 	return s.cfg.Users.Delete(ctx, g.Account, access.Group, g.Name, true)
 }
 
-// setGroupStatus accepts a request to enable a group, which Terraform sends for every group that it
-// creates. IAM groups are always enabled.
+// setGroupStatus enables or disables a group.
 func (s *Server) setGroupStatus(ctx context.Context, r *request) (any, error) {
-	switch r.Get("status") {
-	case enabled:
-		_, err := s.getEntityExactCase(ctx, access.Group, r.Get("group"))
-		return nil, err
-	case disabled:
-		return nil, newAPIError(http.StatusNotImplemented, "NotImplemented", "Holdfast cannot disable a group. Detach its policies instead.")
+	status := r.Get("status")
+	if status != enabled && status != disabled {
+		return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
 	}
-	return nil, newAPIError(http.StatusBadRequest, "InvalidArgument", "The status must be enabled or disabled.")
+	g, err := s.getEntityExactCase(ctx, access.Group, r.Get("group"))
+	if err != nil {
+		return nil, err
+	}
+	return nil, s.cfg.Users.SetGroupEnabled(ctx, g.Account, g.Name, status == enabled)
 }

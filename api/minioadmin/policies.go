@@ -1,6 +1,7 @@
 package minioadmin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"net/http"
@@ -9,25 +10,63 @@ import (
 	"time"
 
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 )
 
+// originalDocument returns a stored policy as its author wrote it. Terraform reports a difference in
+// every plan unless it reads back the document that it sent.
+func originalDocument(doc, source string) json.RawMessage {
+	if source != "" {
+		return json.RawMessage(source)
+	}
+	return miniopolicy.WithoutAdminResources([]byte(doc))
+}
+
 func defaultDocument(m *access.ManagedPolicy) json.RawMessage {
 	v, _ := m.Version(m.Default)
-	return toMinIOPolicy([]byte(v.Document))
+	return originalDocument(v.Document, v.Source)
+}
+
+// minioPolicyName returns the name under which clients know the policy with the given ARN.
+func minioPolicyName(arn string) string {
+	_, _, name, _ := access.ParseARN(arn)
+	return cmp.Or(policy.MinIOName(arn), name)
+}
+
+// serviceAccountPolicy returns the policy to store for a service account, and its source. Both are
+// "" if the account inherits the permissions of its user. Clients request inheritance by sending a
+// policy whose elements are all empty.
+func serviceAccountPolicy(doc json.RawMessage) (translated, source string) {
+	var p map[string]any
+	blank := len(doc) == 0 || json.Unmarshal(doc, &p) == nil
+	for _, v := range p {
+		blank = blank && (v == "" || len(miniopolicy.Strings(v)) == 0)
+	}
+	if blank {
+		return "", ""
+	}
+	return miniopolicy.Translate(doc, miniopolicy.AdminAPI).Text, string(policy.Compact(doc))
 }
 
 func (s *Server) listPolicies(ctx context.Context, _ *request) (any, error) {
 	all, err := s.cfg.Users.Policies(ctx, s.operatorAccountID(), "", true, true)
 	out := map[string]json.RawMessage{}
 	for _, m := range all {
-		out[m.Name] = defaultDocument(m)
+		// An account's policy replaces a built-in policy with the same name.
+		if policy.MinIOName(m.ARN()) == "" && (out[m.Name] == nil || m.Account == s.operatorAccountID()) {
+			out[m.Name] = defaultDocument(m)
+		}
 	}
 	return out, err
 }
 
 func (s *Server) policyInfo(ctx context.Context, r *request) (any, error) {
-	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
+	m, err := s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), r.Get("name"))
+	if err == nil && policy.MinIOName(m.ARN()) != "" { // show the document without the implied entries
+		builtIn, _ := policy.FindCanned(policy.MinIOName(m.ARN()))
+		m, err = s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), builtIn.ARN)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -41,29 +80,85 @@ func (s *Server) policyInfo(ctx context.Context, r *request) (any, error) {
 	}{m.Name, defaultDocument(m), m.Created, m.Updated}, nil
 }
 
+// addPolicy creates or replaces a policy. As in MinIO, it can replace a built-in policy.
 func (s *Server) addPolicy(ctx context.Context, r *request) (any, error) {
-	doc, err := policy.DecodeText(r.body, policy.Identity)
+	source, err := policy.DecodeText(r.body, policy.Identity)
 	if err != nil {
 		return nil, err
 	}
-	doc = fromMinIOPolicy(doc)
-	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
-	if err == nil {
-		return nil, s.cfg.Users.ReplacePolicy(ctx, s.operatorAccountID(), m.ARN(), string(doc))
+	account, name, doc := s.operatorAccountID(), r.Get("name"), miniopolicy.Translate(source, miniopolicy.AdminAPI).Text
+	m, err := s.cfg.Users.MinIOPolicy(ctx, account, name)
+	switch {
+	case access.IsNotFound(err), err == nil && m.Account != account:
+		m, err = s.cfg.Users.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: account, Name: name}, doc, string(source))
+	case err != nil:
+	case m.Name != name && m.ARN() != name:
+		err = newAPIError(http.StatusConflict, access.CodeAlreadyExists, "The policy %q exists. Names cannot differ only in case.", m.Name)
+	default:
+		err = s.cfg.Users.ReplaceMinIOPolicy(ctx, account, m.ARN(), doc, string(source))
 	}
-	if !access.IsNotFound(err) {
+	if err != nil {
 		return nil, err
 	}
-	_, err = s.cfg.Users.CreatePolicy(ctx, access.ManagedPolicy{Account: s.operatorAccountID(), Name: r.Get("name")}, string(doc))
-	return nil, err
+	return nil, s.replaceBuiltInAttachments(ctx, m)
 }
 
-func (s *Server) removePolicy(ctx context.Context, r *request) (any, error) {
-	m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), r.Get("name"))
-	if err != nil {
-		return nil, err
+// replaceBuiltInAttachments attaches m in place of a built-in policy with the same name, to all
+// users and groups. If it fails, repeating the request completes the change.
+func (s *Server) replaceBuiltInAttachments(ctx context.Context, m *access.ManagedPolicy) error {
+	if _, exists := policy.FindCanned(m.Name); !exists {
+		return nil
 	}
-	return nil, s.cfg.Users.DeletePolicy(ctx, s.operatorAccountID(), m.ARN(), false)
+	for _, k := range []access.Kind{access.User, access.Group} {
+		entities, err := s.cfg.Users.List(ctx, m.Account, k, "")
+		if err != nil {
+			return err
+		}
+		for _, e := range entities {
+			for _, arn := range attachedUnderName(e, m.Name) {
+				if arn == m.ARN() {
+					continue
+				}
+				if err := s.cfg.Users.Attach(ctx, m.Account, k, e.Name, m.ARN()); err != nil {
+					return err
+				}
+				if err := s.cfg.Users.Detach(ctx, m.Account, k, e.Name, arn); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// attachedUnderName returns the ARNs of e's policies that clients know under the given name.
+func attachedUnderName(e *access.Entity, name string) (arns []string) {
+	for _, a := range e.Attached {
+		if minioPolicyName(a.ARN) == name {
+			arns = append(arns, a.ARN)
+		}
+	}
+	return arns
+}
+
+// removePolicy deletes a policy with all of its versions. As in MinIO, it is not an error if the
+// policy does not exist.
+func (s *Server) removePolicy(ctx context.Context, r *request) (any, error) {
+	name := r.Get("name")
+	m, err := s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), name)
+	if err == nil && m.Account == s.operatorAccountID() && m.Name != name && m.ARN() != name {
+		return nil, newAPIError(http.StatusConflict, "XMinioAdminNoSuchPolicy", "The policy %q does not exist, but %q does. Names cannot differ only in case.", name, m.Name)
+	}
+	if err == nil {
+		err = s.cfg.Users.DeleteMinIOPolicy(ctx, s.operatorAccountID(), m.ARN())
+	}
+	switch {
+	case access.IsNotFound(err):
+		return nil, nil
+	case hasCode(err, access.CodeDeleteConflict):
+		return nil, newAPIError(http.StatusBadRequest, "XMinioIAMPolicyInUse", "The policy %q is in use. Detach it from all users, groups and roles first.", name)
+	}
+	return nil, err
 }
 
 // association is a request to attach policies to a user or group, or to detach them.
@@ -84,22 +179,35 @@ func (s *Server) applyAssociation(ctx context.Context, a association, attach boo
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range a.Policies {
-		m, err := s.cfg.Users.PolicyByName(ctx, s.operatorAccountID(), p)
+	var arns []string
+	for _, p := range a.Policies { // resolve all names first, so that an unknown name changes nothing
+		m, err := s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), p)
+		if !attach && access.IsNotFound(err) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
-		if slices.Contains(e.Attached, access.Attachment{ARN: m.ARN(), ID: m.ID}) == attach {
-			continue
+		pending := attachedUnderName(e, minioPolicyName(m.ARN()))
+		if attach {
+			// A built-in policy is not attached a second time as its MinIO variant.
+			isAttached := slices.Contains(e.Attached, access.Attachment{ARN: m.ARN(), ID: m.ID}) || m.Account != e.Account && len(pending) > 0
+			if pending = nil; !isAttached {
+				pending = []string{m.ARN()}
+			}
 		}
-		change := s.cfg.Users.Attach
-		if !attach {
-			change = s.cfg.Users.Detach
+		if len(pending) > 0 && !slices.Contains(arns, pending[0]) {
+			arns, changed = append(arns, pending...), append(changed, p)
 		}
-		if err := change(ctx, s.operatorAccountID(), k, name, m.ARN()); err != nil {
+	}
+	change := s.cfg.Users.Attach
+	if !attach {
+		change = s.cfg.Users.Detach
+	}
+	for _, arn := range arns {
+		if err := change(ctx, s.operatorAccountID(), k, name, arn); err != nil {
 			return nil, err
 		}
-		changed = append(changed, p)
 	}
 	return changed, nil
 }
@@ -145,7 +253,7 @@ func (s *Server) setPolicies(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	for _, old := range e.Attached {
-		if _, _, name, _ := access.ParseARN(old.ARN); !slices.Contains(want, name) {
+		if !slices.Contains(want, minioPolicyName(old.ARN)) {
 			if err := s.cfg.Users.Detach(ctx, s.operatorAccountID(), k, e.Name, old.ARN); err != nil {
 				return nil, err
 			}

@@ -57,8 +57,9 @@ type Users interface {
 	List(ctx context.Context, account string, k access.Kind, pathPrefix string) ([]*access.Entity, error)
 	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
 	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
-	Create(ctx context.Context, e access.Entity) (*access.Entity, error)
+	CreateMinIOEntity(ctx context.Context, e access.Entity) (*access.Entity, error)
 	Delete(ctx context.Context, account string, k access.Kind, name string, force bool) error
+	SetGroupEnabled(ctx context.Context, account, name string, enabled bool) error
 	UserGroups(ctx context.Context, u *access.Entity) ([]*access.Entity, error)
 	Members(ctx context.Context, g *access.Entity) ([]*access.Entity, error)
 	AddUserToGroup(ctx context.Context, account, group, user string) error
@@ -71,10 +72,10 @@ type Users interface {
 	ChangeKey(ctx context.Context, account, user, accessKey string, change access.KeyChange) error
 	DeleteKey(ctx context.Context, account, user, accessKey string) error
 	Policies(ctx context.Context, account, pathPrefix string, includeCustom, includeBuiltin bool) ([]*access.ManagedPolicy, error)
-	PolicyByName(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
-	CreatePolicy(ctx context.Context, m access.ManagedPolicy, doc string) (*access.ManagedPolicy, error)
-	ReplacePolicy(ctx context.Context, account, arn, doc string) error
-	DeletePolicy(ctx context.Context, account, arn string, force bool) error
+	MinIOPolicy(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
+	CreateMinIOPolicy(ctx context.Context, m access.ManagedPolicy, doc, source string) (*access.ManagedPolicy, error)
+	ReplaceMinIOPolicy(ctx context.Context, account, arn, doc, source string) error
+	DeleteMinIOPolicy(ctx context.Context, account, arn string) error
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
 	Detach(ctx context.Context, account string, k access.Kind, name, arn string) error
 }
@@ -279,7 +280,7 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	}
 	c, ok := s.calls[r.Method+" "+strings.TrimPrefix(route, "v3/")]
 	if !ok {
-		return nil, 0, newAPIError(http.StatusNotImplemented, "NotImplemented", "This server is Holdfast, which does not implement the MinIO admin call %s %s. See \"holdfast admin --help\".", r.Method, r.URL.Path)
+		return nil, 0, unsupportedCallError(r, strings.TrimPrefix(route, "v3/"))
 	}
 	if c.follow != nil {
 		return nil, 0, c.follow(&permissions.Stream{Gate: s.gate, Credentials: s.cfg.Credentials, Writer: w, Request: r, Identity: identity, Action: c.action}, q.Values)
@@ -405,6 +406,12 @@ func (s *Server) toAPIError(err error) *apiError {
 	}
 	s.cfg.Logger.Warn("MinIO admin call failed", "error", err)
 	return &apiError{http.StatusServiceUnavailable, "ServiceUnavailable", "The cluster is temporarily unavailable. Try again."}
+}
+
+// hasCode reports whether err is an IAM error with the given code.
+func hasCode(err error, code string) bool {
+	e, ok := access.AsError(err)
+	return ok && e.Code == code
 }
 
 // notFoundError converts a NoSuchEntity error to MinIO's form. Clients such as Terraform detect a

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -31,8 +32,9 @@ func (s *Server) operatorAccountID() string { return s.cfg.Users.FirstAccount().
 // attachedPolicyNames returns the names of the policies attached to e.
 func attachedPolicyNames(e *access.Entity) (names []string) {
 	for _, a := range e.Attached {
-		_, _, name, _ := access.ParseARN(a.ARN)
-		names = append(names, name)
+		if name := minioPolicyName(a.ARN); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
 	}
 	return names
 }
@@ -89,9 +91,9 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 		return nil, err
 	}
 	name := r.Get("accessKey")
-	_, err := s.cfg.Users.Create(ctx, access.Entity{Kind: access.User, Account: s.operatorAccountID(), Name: name})
+	_, err := s.cfg.Users.CreateMinIOEntity(ctx, access.Entity{Kind: access.User, Account: s.operatorAccountID(), Name: name})
 	created := err == nil
-	if e, ok := access.AsError(err); ok && e.Code == access.CodeAlreadyExists {
+	if hasCode(err, access.CodeAlreadyExists) {
 		_, err = s.getEntityExactCase(ctx, access.User, name)
 	}
 	if err != nil {
@@ -103,6 +105,9 @@ func (s *Server) addUser(ctx context.Context, r *request) (any, error) {
 	}
 	if err == nil {
 		auditing.EntryFromContext(ctx).NewAccessKey = name
+	}
+	if hasCode(err, access.CodeAlreadyExists) {
+		err = newAPIError(http.StatusBadRequest, "XMinioInvalidIAMCredentials", "The access key is already in use by the root user or a service account.")
 	}
 	return nil, err
 }
@@ -139,7 +144,7 @@ type serviceAccountInfo struct {
 
 func describeKey(k *access.Key, owner string) serviceAccountInfo {
 	i := serviceAccountInfo{Parent: owner, Status: off, ImpliedPolicy: k.Policy == "", AccessKey: k.AccessKey,
-		Name: k.Name, Description: k.Description, Policy: string(toMinIOPolicy([]byte(k.Policy)))}
+		Name: k.Name, Description: k.Description, Policy: string(originalDocument(k.Policy, k.PolicySource))}
 	if k.Active {
 		i.Status = on
 	}
@@ -217,13 +222,17 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 	if err := r.decode(&body); err != nil {
 		return nil, err
 	}
-	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey, Policy: serviceAccountPolicy(body.Policy)}
+	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey}
+	given.Policy, given.PolicySource = serviceAccountPolicy(body.Policy)
 	given.Name, given.Description = body.Name, body.Description
 	var expires time.Time
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
 		expires = *body.Expiration
 	}
 	_, c, err := s.cfg.Users.CreateKey(ctx, s.operatorAccountID(), r.toIAMUserName(cmp.Or(body.TargetUser, r.rootAccessKey)), given, expires)
+	if hasCode(err, access.CodeAlreadyExists) { // scripts that run repeatedly match the code or the words "already taken"
+		err = newAPIError(http.StatusBadRequest, "XMinioIAMServiceAccountNotAllowed", "The access key is already in use (access key already taken).")
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -275,7 +284,8 @@ func (s *Server) updateServiceAccount(ctx context.Context, r *request) (any, err
 		want.Expires = &time.Time{}
 	}
 	if len(body.Policy) > 0 && string(body.Policy) != "null" {
-		want.Policy = new(serviceAccountPolicy(body.Policy))
+		want.Policy = new(string)
+		*want.Policy, want.PolicySource = serviceAccountPolicy(body.Policy)
 	}
 	switch body.Status {
 	case "":
