@@ -73,6 +73,9 @@ func (c *call) writeEntityFields(e *access.Entity, withTags bool) {
 	x.Elem(kindTitle(e.Kind)+"Id", e.ID)
 	x.Elem("Arn", e.ARN())
 	x.writeDate("CreateDate", e.Created)
+	if e.IsDisabled() {
+		x.Boolean("Disabled", true) // Disabled is a Holdfast extension
+	}
 	if e.Kind == access.Role {
 		x.writeDocument("AssumeRolePolicyDocument", c.s.cfg.Store.TrustDocument(c.ctx, e))
 		x.ElemIfNotEmpty("Description", e.Description)

@@ -195,10 +195,15 @@ func resolvePolicyARN(ctx context.Context, s *session.Session, name string) (str
 	if err != nil {
 		return "", err
 	}
+	arn := ""
 	for _, p := range all {
-		if p["PolicyName"] == name {
-			return p["Arn"], nil
+		// The account's policy takes precedence over a built-in policy with the same name.
+		if p["PolicyName"] == name && (arn == "" || strings.HasPrefix(arn, "arn:aws:iam::aws:")) {
+			arn = p["Arn"]
 		}
+	}
+	if arn != "" {
+		return arn, nil
 	}
 	return "", fmt.Errorf(`policy %q does not exist; run "holdfast admin policy list" to see all policies`, name)
 }

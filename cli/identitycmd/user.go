@@ -142,8 +142,8 @@ func newGroupCmd(cli *session.CLI) *cobra.Command {
 	return cmdline.Group("group", "Manage groups of users", "Manages groups and their members. Users inherit the permissions of their groups.", `  holdfast admin group create staff
   holdfast admin group add staff ann
   holdfast admin policy attach AmazonS3FullAccess --group staff`,
-		newIAMListCmd(cli, "list", "List the groups", "Lists the groups by name.", "group list",
-			"ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate"}),
+		newIAMListCmd(cli, "list", "List the groups", "Lists the groups by name. The members of a group that \"mc admin group disable\" has disabled have\nno permissions.", "group list",
+			"ListGroups", nil, []string{"NAME=GroupName", "ARN=Arn", "CREATED=CreateDate", "DISABLED=Disabled"}),
 		newIAMListCmd(cli, "show NAME", "List the users in a group", "Lists the users in a group.",
 			"group show staff", "GetGroup", []string{"GroupName"}, []string{"USER=UserName", "ARN=Arn"}),
 		newIAMActionCmd(cli, "create NAME", "Create a group", "Creates a group with no members and no permissions.",

@@ -59,7 +59,8 @@ type userDetails struct {
 }
 
 type userGroup struct {
-	Name string `json:"GroupName"`
+	Name     string `json:"GroupName"`
+	Disabled bool   `json:"Disabled,omitempty"` // the group's members have no permissions
 	policyNames
 }
 
@@ -96,12 +97,12 @@ func fetchUser(ctx context.Context, s *session.Session, name string) (*userDetai
 	if err != nil {
 		return nil, err
 	}
-	for _, group := range fieldValues(groups, "GroupName") {
-		policies, err := fetchPolicyNames(ctx, s, "Group", group)
+	for _, group := range groups {
+		policies, err := fetchPolicyNames(ctx, s, "Group", group["GroupName"])
 		if err != nil {
 			return nil, err
 		}
-		u.Groups = append(u.Groups, userGroup{group, policies})
+		u.Groups = append(u.Groups, userGroup{group["GroupName"], group["Disabled"] == "true", policies})
 	}
 	keys, _, err := s.Client.CallIAM(ctx, "ListAccessKeys", q)
 	u.Keys, u.Enabled = append([]session.IAMFields{}, keys...), countActiveKeys(keys) > 0
@@ -127,6 +128,9 @@ func printUser(s *session.Session, u *userDetails) {
 	}
 	var groups []string
 	for _, g := range u.Groups {
+		if g.Disabled && u.Enabled {
+			state = "DENIED (member of the disabled group " + g.Name + ")"
+		}
 		groups = append(groups, fmt.Sprintf("%s (%s)", g.Name, cmp.Or(g.formatNames(), "no policies")))
 	}
 	fmt.Fprintf(s.Out, "name      %s\narn       %s\ncreated   %s\nstate     %s\npolicies  %s\ngroups    %s\n",
