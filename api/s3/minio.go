@@ -66,7 +66,8 @@ func (c *call) serveMinIO() error {
 		c.r.SetPathValue("bucket", c.bucket)
 		c.r.SetPathValue("call", name)
 	} else if c.s.cfg.MinIO == nil || !strings.HasPrefix(c.key, "admin/") {
-		return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. Use "holdfast admin"; metrics are at /-/metrics.`)
+		return kind.New(kind.NotImplemented, `This server is Holdfast, which does not implement this MinIO API. `+
+			`Use "holdfast admin"; KMS keys are managed with "holdfast admin master-key", and metrics are at /-/metrics.`)
 	}
 	c.delegated = true
 	auditing.Serve(c.s.cfg.Audit, &c.w, c.r, c.s.sourceIP(c.r), c.s.cfg.MinIO)
