@@ -6,6 +6,8 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/proto/metapb"
@@ -70,7 +72,8 @@ type LostPage struct {
 	Incomplete bool
 }
 
-// DriveStatusFunc reports whether a drive is online, and whether it may come back online later.
+// DriveStatusFunc reports whether a drive is online, and whether it may come back online later. It must
+// be safe for concurrent use.
 type DriveStatusFunc func(d id.Drive) (online, mayReturn bool)
 
 // UnreadableFunc returns the data of a group that is known to have too few intact shards, with the
@@ -112,6 +115,10 @@ func (e *Engine) nextBucketName(ctx context.Context, current string) (string, er
 	return buckets[0].Name, nil
 }
 
+// maxLostQueries is the number of versions that are queried concurrently. Concurrent queries share one
+// confirmation of the group's leader.
+const maxLostQueries = 32
+
 // findLostInGroup scans one page of a bucket's versions in a single group.
 func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatus DriveStatusFunc, unreadable UnreadableFunc) (*LostPage, error) {
 	b, err := e.catalog.lookupBucket(ctx, pos.Bucket)
@@ -128,21 +135,35 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 	if len(a.Entries) > 0 {
 		corrupt, page.Incomplete = unreadable(ctx, pos.Group)
 	}
-	for _, en := range a.Entries {
+	found := make([]*LostVersion, len(a.Entries))
+	queries, ctx := errgroup.WithContext(ctx)
+	queries.SetLimit(maxLostQueries)
+	for i, en := range a.Entries {
 		v := newVersionEntry(en)
 		if v.DeleteMarker || v.Away {
 			continue
 		}
-		t := target{bucket: b.id, bucketName: pos.Bucket, key: en.Key, group: pos.Group, versioning: b.Versioning}
-		m, err := e.queryVersion(ctx, t, v.VersionID, &metapb.GetVersion{})
-		if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
-			continue
-		}
-		if err != nil {
-			return nil, err
-		}
-		if l := cmp.Or(assessDataLoss(m, driveStatus), assessCorruption(m, corrupt)); l != nil {
-			l.Bucket, l.Key, l.VersionID, l.Size, l.Modified = pos.Bucket, en.Key, v.VersionID, v.Size, v.Modified
+		queries.Go(func() error {
+			t := target{bucket: b.id, bucketName: pos.Bucket, key: en.Key, group: pos.Group, versioning: b.Versioning}
+			m, err := e.queryVersion(ctx, t, v.VersionID, &metapb.GetVersion{})
+			if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
+				return nil
+			}
+			if err != nil {
+				return err
+			}
+			if l := cmp.Or(assessDataLoss(m, driveStatus), assessCorruption(m, corrupt)); l != nil {
+				l.Bucket, l.Key, l.VersionID, l.Size, l.Modified = pos.Bucket, en.Key, v.VersionID, v.Size, v.Modified
+				found[i] = l
+			}
+			return nil
+		})
+	}
+	if err := queries.Wait(); err != nil {
+		return nil, err
+	}
+	for _, l := range found {
+		if l != nil {
 			page.Lost = append(page.Lost, *l)
 		}
 	}

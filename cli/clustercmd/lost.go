@@ -1,7 +1,9 @@
 package clustercmd
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -45,76 +47,135 @@ Exit status: 0 if all versions are readable; 1 otherwise, or if a live node did 
 	cmd.Flags().StringVar(&cluster, "give-up", "", "alias for --mark-lost, for compatibility with release 0.3.0 and earlier")
 	_ = cmd.Flags().MarkHidden("give-up")
 	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
-		all, err := fetchLostVersions(ctx, s, bucket, cluster)
-		if err != nil {
-			return err
-		}
-		if err := s.Print(all, func() { printLostVersions(s, all) }); err != nil {
-			return err
-		}
-		err = summarizeLostVersions(s, all.Versions, cluster != "")
-		if all.Incomplete && cluster == "" {
-			err = errors.Join(err, errors.New("a node did not respond, so versions with corrupt shards may be missing; run the command again"))
-		}
-		return err
+		return scanLostVersions(s, cluster != "", func(after string) (*admin.LostPage, error) {
+			next := admin.LostScan{Bucket: bucket, After: after}
+			if cluster == "" {
+				return admin.ListLost.Call(ctx, s.Client, next)
+			}
+			return admin.MarkLost.Call(ctx, s.Client, admin.LostMarking{LostScan: next, Cluster: cluster})
+		})
 	})
 }
 
-// summarizeLostVersions prints the number of versions that were marked as permanently lost by
-// --mark-lost. It returns errUnreadable if any unreadable version was not marked.
-func summarizeLostVersions(s *session.Session, versions []object.LostVersion, markLost bool) error {
-	marked := 0
-	for _, v := range versions {
-		if markLost && !v.Away && !v.Corrupt {
-			marked++
-		}
-	}
-	if marked > 0 && !s.JSON {
-		fmt.Fprintf(s.Out, "\nMarked %s as permanently lost. The cluster status reports lost objects until you delete or overwrite them.\n", display.Plural(marked, "version"))
-	}
-	if marked < len(versions) {
-		return errUnreadable
-	}
-	return nil
+// maxPendingVersions is the number of unreadable versions that are collected before they are printed.
+const maxPendingVersions = 1000
+
+// A lostReport prints the results of a scan in batches, so that its memory does not grow with them.
+type lostReport struct {
+	s       *session.Session
+	total   admin.LostPage // Versions holds only the versions that have not been printed
+	printed int
+	marked  int // versions that --mark-lost applies to
 }
 
-// fetchLostVersions scans for unreadable versions and returns the results of all pages. If
-// clusterID is not empty, it also marks unreadable versions on removed drives as permanently lost.
-func fetchLostVersions(ctx context.Context, s *session.Session, bucket, clusterID string) (*admin.LostPage, error) {
-	all := &admin.LostPage{Versions: []object.LostVersion{}}
-	line := s.NewProgressLine()
+// scanLostVersions prints the unreadable versions of all pages that fetch returns. It returns
+// errUnreadable if any of them was not marked as lost.
+func scanLostVersions(s *session.Session, markLost bool, fetch func(after string) (*admin.LostPage, error)) error {
+	r := &lostReport{s: s}
+	err := r.scan(markLost, fetch)
+	if err != nil && r.printed == 0 && (s.JSON || len(r.total.Versions) == 0) {
+		return err
+	}
+	r.total.Incomplete = r.total.Incomplete || err != nil
+	if err := errors.Join(err, r.finish()); err != nil {
+		return err
+	}
+	if r.marked > 0 && !s.JSON {
+		fmt.Fprintf(s.Out, "\nMarked %s as permanently lost. The cluster status reports lost objects until you delete or overwrite them.\n", display.Plural(r.marked, "version"))
+	}
+	if r.marked < r.printed {
+		err = errUnreadable
+	}
+	if r.total.Incomplete && !markLost {
+		err = errors.Join(err, errors.New("a node did not respond, so versions with corrupt shards may be missing; run the command again"))
+	}
+	return err
+}
+
+func (r *lostReport) scan(markLost bool, fetch func(after string) (*admin.LostPage, error)) error {
+	line, t := r.s.NewProgressLine(), &r.total
 	defer line.Finish()
 	for {
-		next := admin.LostScan{Bucket: bucket, After: all.After}
-		var page *admin.LostPage
-		var err error
-		if clusterID == "" {
-			page, err = admin.ListLost.Call(ctx, s.Client, next)
-		} else {
-			page, err = admin.MarkLost.Call(ctx, s.Client, admin.LostMarking{LostScan: next, Cluster: clusterID})
-		}
+		page, err := fetch(t.After)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		all.Versions, all.Scanned, all.After = append(all.Versions, page.Versions...), all.Scanned+page.Scanned, page.After
-		if all.Incomplete = all.Incomplete || page.Incomplete; all.After == "" {
-			return all, nil
+		for _, v := range page.Versions {
+			if markLost && !v.Away && !v.Corrupt {
+				r.marked++
+			}
 		}
-		line.Show(fmt.Sprintf("%s scanned, %d unreadable", display.Plural(int64(all.Scanned), "version"), len(all.Versions)))
+		t.Versions, t.Scanned, t.After = append(t.Versions, page.Versions...), t.Scanned+page.Scanned, page.After
+		if t.Incomplete = t.Incomplete || page.Incomplete; t.After == "" {
+			return nil
+		}
+		if len(t.Versions) >= maxPendingVersions {
+			line.Finish()
+			if err := r.flush(); err != nil {
+				return err
+			}
+		}
+		line.Show(fmt.Sprintf("%s scanned, %d unreadable", display.Plural(int64(t.Scanned), "version"), r.printed+len(t.Versions)))
 	}
 }
 
-func printLostVersions(s *session.Session, page *admin.LostPage) {
-	if len(page.Versions) == 0 {
-		fmt.Fprintf(s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(page.Scanned), "version"))
-		return
+// jsonStart is the start of the JSON encoding of an admin.LostPage.
+const jsonStart = `{"versions":[`
+
+// flush prints the pending versions, as a table or as further elements of one JSON array.
+func (r *lostReport) flush() error {
+	pending := r.total.Versions
+	if len(pending) == 0 {
+		return nil
+	}
+	if r.s.JSON {
+		array, err := json.Marshal(pending)
+		if err != nil {
+			return err
+		}
+		separator := ","
+		if r.printed == 0 {
+			separator = jsonStart
+		}
+		fmt.Fprint(r.s.Out, separator+string(array[1:len(array)-1]))
+	} else {
+		printLostVersions(r.s, pending, r.printed > 0)
+	}
+	r.printed, r.total.Versions = r.printed+len(pending), nil
+	return r.s.Out.Err()
+}
+
+// finish prints the remaining versions and the totals.
+func (r *lostReport) finish() error {
+	if err := r.flush(); err != nil {
+		return err
+	}
+	if !r.s.JSON {
+		if r.printed == 0 {
+			fmt.Fprintf(r.s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(r.total.Scanned), "version"))
+		}
+		return nil
+	}
+	r.total.Versions = []object.LostVersion{}
+	text, err := json.Marshal(r.total)
+	if r.printed > 0 {
+		text = bytes.TrimPrefix(text, []byte(jsonStart))
+	}
+	fmt.Fprintf(r.s.Out, "%s\n", text)
+	return err
+}
+
+// printLostVersions prints a table. If continued is set, a blank line separates it from the previous one.
+func printLostVersions(s *session.Session, versions []object.LostVersion, continued bool) {
+	if continued {
+		fmt.Fprintln(s.Out)
 	}
 	modified := "MODIFIED"
 	if s.Out.Terminal { // "bucket restore" reads a time without a zone as local time
 		modified += " (UTC)"
 	}
 	t := display.NewTable("BUCKET", "KEY", "VERSION", ">SIZE", modified, ">SHARDS", "STATE")
-	for _, v := range page.Versions {
+	for _, v := range versions {
 		state := "lost"
 		if v.Away {
 			state = "away"

@@ -1,19 +1,61 @@
 package clustercmd
 
 import (
+	"bytes"
+	"encoding/json"
+	"errors"
 	"testing"
 
+	"holdfast/api/admin"
+	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
 	"holdfast/object"
 )
 
+func newJSONSession() (*session.Session, *bytes.Buffer) {
+	out := new(bytes.Buffer)
+	s := &session.Session{CLI: &session.CLI{}, Out: display.NewScreen(out)}
+	s.JSON = true
+	return s, out
+}
+
 func TestLostGiveUpExitStatus(t *testing.T) {
 	for _, c := range []struct{ giveUp, away, fails bool }{{true, false, false}, {true, true, true}, {false, false, true}} {
-		s := &session.Session{CLI: &session.CLI{}}
-		s.JSON = true // suppress the summary
-		if err := summarizeLostVersions(s, []object.LostVersion{{}, {Away: c.away}}, c.giveUp); (err != nil) != c.fails {
+		s, _ := newJSONSession()
+		err := scanLostVersions(s, c.giveUp, func(string) (*admin.LostPage, error) {
+			return &admin.LostPage{Versions: []object.LostVersion{{}, {Away: c.away}}}, nil
+		})
+		if (err != nil) != c.fails {
 			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestLostPrintsOneDocumentWhileItScans(t *testing.T) {
+	const pages = 5
+	for _, c := range []struct {
+		perPage int
+		failure error
+	}{{0, nil}, {1, nil}, {maxPendingVersions, nil}, {maxPendingVersions, errors.New("no quorum")}} {
+		s, out := newJSONSession()
+		fetched := 0
+		err := scanLostVersions(s, false, func(string) (*admin.LostPage, error) {
+			if pending := fetched*c.perPage - bytes.Count(out.Bytes(), []byte(`"key"`)); pending >= maxPendingVersions {
+				t.Errorf("%+v: %d versions have not been printed", c, pending)
+			}
+			if fetched == pages {
+				return &admin.LostPage{}, c.failure
+			}
+			fetched++
+			return &admin.LostPage{Versions: make([]object.LostVersion, c.perPage), Scanned: 2000, After: "next"}, nil
+		})
+		var got admin.LostPage
+		if err := json.Unmarshal(out.Bytes(), &got); err != nil || got.Versions == nil {
+			t.Fatalf("%+v: invalid output: %v", c, err)
+		}
+		if len(got.Versions) != pages*c.perPage || got.Scanned != pages*2000 || got.Incomplete != (c.failure != nil) || (err != nil) != (c.perPage > 0) {
+			t.Errorf("%+v: %d of %d versions, incomplete: %t, error: %v", c, len(got.Versions), got.Scanned, got.Incomplete, err)
 		}
 	}
 }
