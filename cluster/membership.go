@@ -371,8 +371,12 @@ func (m Membership) ensureClusterRecord(ctx context.Context) (erasure.Scheme, er
 	}
 	return m.Scheme, m.apply(ctx, &JoinResult{}, &metapb.Command{Op: &metapb.Command_InitCluster{
 		InitCluster: &metapb.InitCluster{Cluster: &metapb.Cluster{Id: m.Cluster[:], Groups: m.Metadata.Groups(),
-			K: uint32(m.Scheme.K), M: uint32(m.Scheme.M), CreatedMs: m.Now().UnixMilli()}}}})
+			K: uint32(m.Scheme.K), M: uint32(m.Scheme.M), CreatedMs: m.Now().UnixMilli(), MaxVoters: maxVoters}}}})
 }
+
+// maxVoters is View.MaxVoters in a new cluster. Each voter takes as much SSD space and memory as the
+// group's whole metadata.
+const maxVoters = 5
 
 func indexDrivesByID(drives []*metapb.Drive) (map[id.Drive]*metapb.Drive, error) {
 	known := make(map[id.Drive]*metapb.Drive, len(drives))

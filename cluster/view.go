@@ -29,6 +29,9 @@ type View struct {
 	Scheme erasure.Scheme
 	// SchemeSet is when an operator last set the scheme, or zero if it is the initial scheme.
 	SchemeSet time.Time
+	// MaxVoters limits the voters per group while the cluster has metadata drives. It is 0, for no
+	// limit, in a cluster that was created by release 0.4.0 or earlier.
+	MaxVoters int
 	Nodes     []NodeView
 	Drives    []DriveView // sorted by ID
 	Settings  *metapb.Settings
@@ -40,6 +43,7 @@ type View struct {
 func (v *View) SetCluster(c *metapb.Cluster) {
 	v.Cluster, _ = id.FromBytes[id.Cluster](c.GetId())
 	v.Level, v.Scheme, v.SchemeSet = fsm.ClusterLevel(c), erasure.Scheme{K: int(c.GetK()), M: int(c.GetM())}, time.Time{}
+	v.MaxVoters = int(c.GetMaxVoters())
 	if ms := c.GetSchemeSetMs(); ms != 0 {
 		v.SchemeSet = time.UnixMilli(ms)
 	}

@@ -19,7 +19,12 @@ const firstMetadataDrive = 10
 
 // newClusterWithMetadataDrives returns a 4+2 cluster whose groups have their planned members.
 func newClusterWithMetadataDrives(t *testing.T, nodes, data, metadata int) *fakeCluster {
-	c := newFakeCluster(t, erasure.Scheme{K: 4, M: 2}, slices.Repeat([]int{data}, nodes))
+	return newCappedCluster(t, erasure.Scheme{K: 4, M: 2}, nodes, data, metadata)
+}
+
+// newCappedCluster returns a cluster whose groups have their planned members, with at most five voters.
+func newCappedCluster(t *testing.T, scheme erasure.Scheme, nodes, data, metadata int) *fakeCluster {
+	c := newFakeCluster(t, scheme, slices.Repeat([]int{data}, nodes))
 	for n := range nodes {
 		for d := range metadata {
 			node, drive := nodeID(n), driveID(n, firstMetadataDrive+d)
@@ -27,7 +32,9 @@ func newClusterWithMetadataDrives(t *testing.T, nodes, data, metadata int) *fake
 				Id: drive[:], Node: node[:], Path: "/ssd" + drive.String(), CapacityBytes: 1000, Metadata: true}}}})
 		}
 	}
-	drives := shardmove.NewDriveSet(c.View())
+	view := c.View()
+	view.MaxVoters = 5
+	drives := shardmove.NewDriveSet(view)
 	numVoters, copies := drives.DesiredReplicaCounts()
 	for i := range c.status {
 		g := &c.status[i]
@@ -61,6 +68,13 @@ func TestToleranceCoversBothKindsOfDrive(t *testing.T) {
 				t.Errorf("any drive %+v, data drives %+v, metadata drives %+v", got.Drives, *got.DataDrives, *got.MetadataDrives)
 			}
 		})
+	}
+}
+
+func TestFiveVotersLimitTheTolerance(t *testing.T) {
+	got := computeTolerance(t, newCappedCluster(t, erasure.Scheme{K: 6, M: 4}, 10, 1, 1), false)
+	if two := newTolerance(2, 2); got.Drives != two || *got.Nodes != two || *got.MetadataDrives != two || got.DataDrives.Reads != 4 {
+		t.Errorf("any drive %+v, nodes %+v, data drives %+v, metadata drives %+v", got.Drives, *got.Nodes, *got.DataDrives, *got.MetadataDrives)
 	}
 }
 

@@ -1,6 +1,7 @@
 package shardmove
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -62,7 +63,7 @@ func (s *DriveSet) DesiredReplicaCounts() (voters, dataCopies int) {
 	case len(paths) == 1 && s.hasOneNode():
 		voters = 1
 	default:
-		voters = min(voters, max(minFaultTolerantVoters, metadata-1+metadata%2))
+		voters = min(voters, cmp.Or(s.View.MaxVoters, voters), max(minFaultTolerantVoters, metadata-1+metadata%2))
 	}
 	return voters, min(data, s.View.Scheme.M+1)
 }

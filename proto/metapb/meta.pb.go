@@ -5276,6 +5276,7 @@ type Cluster struct {
 	CreatedMs     int64                  `protobuf:"varint,5,opt,name=created_ms,json=createdMs,proto3" json:"created_ms,omitempty"`
 	Level         uint32                 `protobuf:"varint,6,opt,name=level,proto3" json:"level,omitempty"`                                  // active protocol level (see internal/release); 0 for Base
 	SchemeSetMs   int64                  `protobuf:"varint,7,opt,name=scheme_set_ms,json=schemeSetMs,proto3" json:"scheme_set_ms,omitempty"` // time of the last SetScheme; 0 if the scheme is the initial one
+	MaxVoters     uint32                 `protobuf:"varint,8,opt,name=max_voters,json=maxVoters,proto3" json:"max_voters,omitempty"`         // per group, while there are metadata drives; 0 for no limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5355,6 +5356,13 @@ func (x *Cluster) GetLevel() uint32 {
 func (x *Cluster) GetSchemeSetMs() int64 {
 	if x != nil {
 		return x.SchemeSetMs
+	}
+	return 0
+}
+
+func (x *Cluster) GetMaxVoters() uint32 {
+	if x != nil {
+		return x.MaxVoters
 	}
 	return 0
 }
@@ -9798,7 +9806,7 @@ const file_meta_proto_rawDesc = "" +
 	"\acluster\x18\x02 \x01(\v2\x19.holdfast.meta.v1.ClusterR\acluster\x12,\n" +
 	"\x05nodes\x18\x03 \x03(\v2\x16.holdfast.meta.v1.NodeR\x05nodes\x12/\n" +
 	"\x06drives\x18\x04 \x03(\v2\x17.holdfast.meta.v1.DriveR\x06drives\x126\n" +
-	"\bsettings\x18\x05 \x01(\v2\x1a.holdfast.meta.v1.SettingsR\bsettings\"\xa6\x01\n" +
+	"\bsettings\x18\x05 \x01(\v2\x1a.holdfast.meta.v1.SettingsR\bsettings\"\xc5\x01\n" +
 	"\aCluster\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x16\n" +
 	"\x06groups\x18\x02 \x01(\rR\x06groups\x12\f\n" +
@@ -9807,7 +9815,9 @@ const file_meta_proto_rawDesc = "" +
 	"\n" +
 	"created_ms\x18\x05 \x01(\x03R\tcreatedMs\x12\x14\n" +
 	"\x05level\x18\x06 \x01(\rR\x05level\x12\"\n" +
-	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\"\xdb\x03\n" +
+	"\rscheme_set_ms\x18\a \x01(\x03R\vschemeSetMs\x12\x1d\n" +
+	"\n" +
+	"max_voters\x18\b \x01(\rR\tmaxVoters\"\xdb\x03\n" +
 	"\x06Result\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\rR\x04kind\x12\x18\n" +
 	"\amessage\x18\x02 \x01(\tR\amessage\x126\n" +
