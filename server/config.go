@@ -102,7 +102,8 @@ type Config struct {
 	// ReclaimAfter is the minimum time that deleted data stays on the drives, so that reads in
 	// progress can finish.
 	ReclaimAfter time.Duration
-	// ScrubInterval is how often each shard is verified. A negative value disables scrubbing.
+	// ScrubInterval is how often each shard is verified. The default depends on the drives. A negative
+	// value disables scrubbing.
 	ScrubInterval time.Duration
 	// NoMetadataBackup stops this node from writing and storing metadata backups.
 	NoMetadataBackup bool

@@ -205,7 +205,7 @@ func (s *server) repairStats() telemetry.Repair {
 	return telemetry.Repair{
 		FullRedundancy: intact && c.repair.Idle() && !s.hasLostShards(c.storage) && allDrivesUp(s.directory.View().Drives) && s.allGroupsRedundant(c),
 		Queued:         st.Queued, RebuiltShards: st.Rebuilt, FailedRebuilds: st.Failed,
-		ScrubbedShards: st.Verified, DamagedShards: st.Damaged, Scrubs: st.Scrubs, LastScrub: st.LastScrub, GarbageData: st.Garbage,
+		ScrubbedShards: st.Verified, DamagedShards: st.Damaged, Scrubs: st.Scrubs, LastScrub: st.LastScrub, ScrubInterval: st.ScrubInterval, GarbageData: st.Garbage,
 		ReclaimedData: st.Reclaimed, OrphanShards: st.Orphans, WrongShards: st.Inconsistent, LostData: st.Lost, UndecidedData: st.Undecided, DamagedObjects: st.Objects.Damaged,
 	}
 }

@@ -14,7 +14,6 @@ import (
 	"holdfast/bucket/acl"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/local"
-	"holdfast/cluster/repair"
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
 	"holdfast/internal/keyfile"
@@ -42,6 +41,7 @@ type settings struct {
 	bootstrap      string
 	buckets        []string
 	configFile     string
+	scrubFlag      *pflag.Flag
 	warnings       []string // from local.EnvWarnings, logged once the logger exists
 }
 
@@ -74,8 +74,9 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
 	cmdline.DurationVar(f, &s.base.ReclaimAfter, "reclaim-after", time.Minute,
 		"minimum time that deleted data stays on the drives; data that is still being read stays longer")
-	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", repair.DefaultScrubInterval,
-		"interval between scrubs, which read and verify every shard; 0 disables them")
+	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", 0,
+		"interval between scrubs, which read and verify every shard; 0 disables them (default: 7d, or 30d with hard disks of more than 5 TB)")
+	s.scrubFlag = f.Lookup("scrub-interval")
 	cmdline.BoolVar(f, &s.metadataBackup, "metadata-backup", true, "back up the metadata to the data drives once a day; use the same value on all nodes")
 	s.lifecycle.bind(f)
 	s.audit.bind(f)
@@ -171,7 +172,7 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	if s.base.DrainTimeout <= 0 {
 		errs.Add(errors.New("--drain-timeout must be positive"))
 	}
-	if s.base.ScrubInterval == 0 {
+	if s.base.ScrubInterval == 0 && s.scrubFlag.Changed {
 		cfg.ScrubInterval = -1
 	}
 	cfg.LifecycleInterval, cfg.LifecycleDay, err = s.lifecycle.intervals()

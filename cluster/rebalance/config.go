@@ -85,9 +85,10 @@ func (c *Config) validate() error {
 	return nil
 }
 
+// The rates and the concurrency are multiplied by shardmove.DriveSet.Scale.
 const (
 	// defaultBytesPerSecond is the rate at which this node moves shards unless the cluster settings
-	// override it. It is about a third of the throughput of a disk.
+	// override it. It is about a tenth of the throughput of four disks.
 	defaultBytesPerSecond = 64 << 20
 	// maxConcurrentMoves is the number of shards moved concurrently. Each move buffers one block.
 	// Concurrency matters for small shards, because moving one consists mostly of waiting for

@@ -75,10 +75,10 @@ func New(cfg Config) (*Rebalancer, error) {
 	}
 	r := &Rebalancer{
 		cfg: cfg, driveSets: &shardmove.DriveSetCache{Layout: cfg.Layout}, kick: make(chan struct{}, 1), leftovers: newLeftoverSet(),
-		window: semaphore.NewWeighted(transferWindow), surveyTurn: semaphore.NewWeighted(1), surveys: map[uint32]*survey{},
+		window: semaphore.NewWeighted(transferWindow * shardmove.MaxScale), surveyTurn: semaphore.NewWeighted(1), surveys: map[uint32]*survey{},
 	}
 	r.limiter, r.space = &jobs.RateLimiter{Rate: r.rateLimit}, newSpaceLedger(r)
-	r.scanRate = &jobs.RateLimiter{Rate: func() int64 { return int64(r.cfg.recordsPerSecond) }}
+	r.scanRate = &jobs.RateLimiter{Rate: func() int64 { return int64(r.cfg.recordsPerSecond) * r.scale() }}
 	return r, nil
 }
 
@@ -148,8 +148,10 @@ func (r *Rebalancer) rateLimit() int64 {
 	if n := r.settings().GetRebalanceBytesPerSecond(); n > 0 {
 		return int64(min(n, 1<<50))
 	}
-	return defaultBytesPerSecond
+	return defaultBytesPerSecond * r.scale()
 }
+
+func (r *Rebalancer) scale() int64 { return r.driveSets.Current().Scale() }
 
 func (r *Rebalancer) leads(group uint32) bool { return r.cfg.Groups.IsLeader(group) }
 

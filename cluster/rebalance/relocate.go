@@ -29,7 +29,7 @@ func (r *Rebalancer) relocate(ctx context.Context, ref fanout.Ref, m relocation)
 		return kind.New(kind.Unavailable, "rebalance: drive %s is not responding", m.to)
 	}
 	size := ref.Layout.ShardLen()
-	throttleTime := time.Duration(float64(size) * float64(maxConcurrentMoves) / float64(max(1, r.rateLimit())) * float64(time.Second))
+	throttleTime := time.Duration(float64(size) * float64(maxConcurrentMoves*r.scale()) / float64(max(1, r.rateLimit())) * float64(time.Second))
 	ctx, cancel := context.WithTimeout(ctx, shardmove.TransferTimeout(size)+2*throttleTime) // allow extra time for rate limiting
 	defer cancel()
 	waitingOn := new(atomic.Pointer[id.Drive]) // the drive to mark as hung if the transfer blocks

@@ -20,7 +20,7 @@ const (
 	// transferWindow limits the combined stripe size of all concurrent re-encodings, each of which
 	// buffers up to two stripes of each generation. A move takes a fixed share of it. maxReencodings
 	// limits the number of concurrent re-encodings. Concurrency helps with small objects, because
-	// concurrent commits share a disk sync.
+	// concurrent commits share a disk sync. Both limits are multiplied by shardmove.DriveSet.Scale.
 	transferWindow = 16 << 20
 	maxReencodings = 32
 	// maxStandbyLag is the standby lag above which re-encoding pauses in a group.
@@ -167,6 +167,7 @@ func (p *pass) awaitsRelink(ctx context.Context, ref fanout.Ref, lastRollback fu
 // start runs a step in the background once it fits into the window. If it fails, it releases the
 // step's space.
 func (p *pass) start(ctx context.Context, weight int64, release func(bool), step func()) error {
+	weight = p.r.driveSets.Current().ScaleWeight(weight)
 	err := acquire(ctx, p.r.window, weight)
 	if err == nil {
 		if err = p.checkScan(); err != nil {
@@ -217,7 +218,7 @@ func (p *pass) startBatch(ctx, steps context.Context) error {
 func (p *pass) weight(job *reencoding) int64 {
 	from, to := job.from.Layout, job.to.Layout
 	stripe := int64(max(from.BlockSize(0)*from.Shards(), to.BlockSize(0)*to.Shards()))
-	stripe = stripe * transferWindow / min(transferWindow, p.r.rateLimit())
+	stripe = stripe * transferWindow / min(transferWindow, max(1, p.r.rateLimit()/p.r.scale()))
 	return min(transferWindow, max(stripe, transferWindow/maxReencodings))
 }
 

@@ -34,7 +34,8 @@ const (
 	maxBatchDuration = time.Minute
 	// rebuildWindow is the number of bytes per source drive that the repairs of a node may buffer,
 	// and maxRebuilds is the number of repairs that may run concurrently. Concurrency allows
-	// several commits to share one disk sync.
+	// several commits to share one disk sync. rebuildWindow and maxBatchBytes are multiplied by
+	// shardmove.DriveSet.Scale.
 	rebuildWindow = 8 << 20
 	maxRebuilds   = node.MaxBackgroundWrites
 	// maxMixedVersionRebuilds replaces maxRebuilds while the cluster may include older nodes, on
@@ -64,7 +65,7 @@ func (r *Repairer) rateLimit() int64 {
 
 // batchBytes returns the size at which a batch is full. Under a rate limit, a batch holds about one
 // second of work.
-func (r *Repairer) batchBytes() int64 { return min(maxBatchBytes, r.rateLimit()) }
+func (r *Repairer) batchBytes() int64 { return min(maxBatchBytes*r.driveSet().Scale(), r.rateLimit()) }
 
 // awaitRateLimit blocks until the rate limit allows another batch. It returns false if the deadline
 // passes first. It polls the limit, so that a change takes effect during the wait.
@@ -145,14 +146,14 @@ func (r *Repairer) forEachRepair(ctx context.Context, records []*metapb.DataReco
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	end := r.cfg.Now().Add(maxBatchDuration)
-	minWeight := int64(rebuildWindow / maxRebuilds)
-	if r.driveSet().View.Level < release.SharedRepair {
-		minWeight = rebuildWindow / maxMixedVersionRebuilds
+	drives, minWeight := r.driveSet(), int64(rebuildWindow*shardmove.MaxScale/maxRebuilds)
+	if drives.View.Level < release.SharedRepair {
+		minWeight = rebuildWindow * shardmove.MaxScale / maxMixedVersionRebuilds
 	}
 	for _, rec := range records {
 		weight := minWeight
 		if ref, err := shardmove.RefFromRecord(rec); err == nil { // a rebuild buffers up to two stripes
-			weight = max(weight, min(ref.Layout.ShardLen(), 2*int64(ref.Layout.BlockLen), rebuildWindow))
+			weight = max(weight, drives.ScaleWeight(min(ref.Layout.ShardLen(), 2*int64(ref.Layout.BlockLen), rebuildWindow)))
 		}
 		if r.cfg.Now().After(end) || r.window.Acquire(ctx, weight) != nil {
 			return

@@ -435,3 +435,21 @@ func TestNodeRebuildWaitsForSpaceCheck(t *testing.T) {
 		t.Fatal("the rebuild did not start")
 	}
 }
+
+func TestDefaultScrubIntervalSuitsLargeHardDisks(t *testing.T) {
+	w := newTestEnv(t, 7)
+	for _, c := range []struct {
+		disk      node.Status
+		set, want time.Duration
+	}{
+		{node.Status{TotalBytes: 20e12}, 0, defaultScrubInterval},
+		{node.Status{TotalBytes: 4e12, Rotational: true}, 0, defaultScrubInterval},
+		{node.Status{TotalBytes: 20e12, Rotational: true}, 0, largeDiskScrubInterval},
+		{node.Status{TotalBytes: 20e12, Rotational: true}, time.Hour, time.Hour},
+	} {
+		w.layout.updateDrive(w.drives[0].Status().ID, func(d *cluster.DriveView) { d.Status = c.disk })
+		if w.repair.cfg.ScrubInterval = c.set; w.repair.Stats().ScrubInterval != c.want {
+			t.Errorf("%+v: the interval is %s", c, w.repair.Stats().ScrubInterval)
+		}
+	}
+}

@@ -87,7 +87,7 @@ type Config struct {
 	// concurrency is the number of data IDs scrubbed in parallel. The default is 4.
 	concurrency int
 	// ScrubInterval is the time from the start of one scrub to the start of the next. The default
-	// is DefaultScrubInterval. A negative value disables periodic scrubs.
+	// depends on the drives; see scrubPeriod. A negative value disables periodic scrubs.
 	ScrubInterval time.Duration
 	// scrubBytesPerSecond is the minimum scrub rate per drive, unless an operator has set a rate.
 	// The default is 32 MiB/s.
@@ -115,7 +115,6 @@ func (c *Config) validate() error {
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
 	c.batchLen = cmp.Or(c.batchLen, maxBatchLen)
 	c.concurrency = cmp.Or(c.concurrency, 4)
-	c.ScrubInterval = cmp.Or(c.ScrubInterval, DefaultScrubInterval)
 	c.scrubBytesPerSecond = cmp.Or(c.scrubBytesPerSecond, 32<<20)
 	if c.LocalDrives == nil {
 		c.LocalDrives = c.Drives.All
@@ -130,9 +129,6 @@ func (c *Config) validate() error {
 	return nil
 }
 
-// DefaultScrubInterval is the default for Config.ScrubInterval.
-const DefaultScrubInterval = 7 * 24 * time.Hour
-
 const (
 	// pollInterval is the time between polls of the repair queues. It is also the minimum time
 	// between polls of the garbage lists. A damage report or a call to Wake causes the queues to be
@@ -141,8 +137,8 @@ const (
 	// sweepInterval is the pause between rounds of the orphan sweep. A shard is checked in two
 	// rounds before it is deleted, so this is also the minimum time between those checks.
 	sweepInterval = 15 * time.Minute
-	// sweepShardsPerSecond limits the rate at which the sweep checks the shards of a drive. Each
-	// check requires a lookup on a group's leader.
+	// sweepShardsPerSecond limits the rate at which the sweep checks shards, and is multiplied by
+	// shardmove.DriveSet.Scale. Each check requires a lookup on a group's leader.
 	sweepShardsPerSecond = 2000
 )
 
@@ -167,7 +163,8 @@ type Stats struct {
 	Objects       ObjectCounts // results of the last scrub if it was deep; Damaged persists until the next deep scrub
 	Scrubs        int64        // completed scrubs
 	LastScrub     time.Time
-	Resumed       bool // the last scrub started before this process did
+	ScrubInterval time.Duration // 0 if periodic scrubs are disabled
+	Resumed       bool          // the last scrub started before this process did
 	// Incomplete is true if the last scrub could not read everything.
 	Incomplete bool
 
@@ -237,7 +234,7 @@ func New(cfg Config) (*Repairer, error) {
 		shared: &shared{cfg: cfg}, kick: make(chan struct{}, 1), warned: map[warning]time.Time{}, emptyQueues: emptyListCache{},
 		reported: map[id.Data]struct{}{}, recent: map[id.Data]time.Time{}, offline: downtimeTracker{byDrive: map[id.Drive]time.Duration{}},
 		queues: map[uint32]*queueState{}, unreadable: map[id.Data]unreadableData{},
-		batchSlots: semaphore.NewWeighted(batchesInFlight), window: semaphore.NewWeighted(rebuildWindow),
+		batchSlots: semaphore.NewWeighted(batchesInFlight), window: semaphore.NewWeighted(rebuildWindow * shardmove.MaxScale),
 		stopped: make(chan struct{}), failedHelpers: map[id.Node]time.Time{},
 	}
 	r.scrubber = &scrubber{shared: r.shared, repairer: r, wake: make(chan struct{}, 1)}
@@ -295,10 +292,14 @@ func (r *Repairer) Wake() { wait.Signal(r.kick) }
 
 // Stats returns a snapshot of the counters.
 func (r *Repairer) Stats() Stats {
+	period := r.scrubber.scrubPeriod()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.stats
 	s.BytesPerSecond = r.meter.Rate(r.cfg.Now())
+	if r.cfg.ScrubInterval >= 0 {
+		s.ScrubInterval = period
+	}
 	s.Undecided = max(s.Undecided, r.scrubber.unresolved.Undecided)
 	s.Objects.Damaged = max(s.Objects.Damaged, r.scrubber.unresolved.Damaged)
 	for _, q := range r.queues {

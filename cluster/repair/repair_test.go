@@ -230,7 +230,7 @@ func TestScrubRepairsSilentCorruption(t *testing.T) {
 func TestFirstScrubRunsWithinInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newTestEnv(t, 6)
-		ctx, cancel := context.WithTimeout(t.Context(), w.repair.cfg.ScrubInterval-time.Hour)
+		ctx, cancel := context.WithTimeout(t.Context(), defaultScrubInterval-time.Hour)
 		defer cancel()
 		w.repair.scrubLoop(ctx)
 		if n := w.repair.Stats().Scrubs; n != 1 {

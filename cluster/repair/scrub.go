@@ -76,6 +76,7 @@ func (r *Repairer) Scrub(deep bool) {
 // as running.
 func (r *Repairer) ScrubProgress() ScrubProgress {
 	rate := r.scrubber.driveScrubRate()
+	period := r.scrubber.scrubPeriod()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	s := r.scrubber.progress
@@ -84,16 +85,8 @@ func (r *Repairer) ScrubProgress() ScrubProgress {
 	}
 	elapsed := r.cfg.Now().Sub(s.Began)
 	s.BytesPerSecond = rate
-	s.Overrun = s.Running && r.cfg.ScrubInterval > 0 && elapsed >= minEstimateTime && elapsed.Seconds() > s.Done*r.cfg.ScrubInterval.Seconds()
+	s.Overrun = s.Running && r.cfg.ScrubInterval >= 0 && elapsed >= minEstimateTime && elapsed.Seconds() > s.Done*period.Seconds()
 	return s
-}
-
-// scrubPeriod returns the scrub interval, or a century if periodic scrubs are disabled.
-func (r *scrubber) scrubPeriod() time.Duration {
-	if r.cfg.ScrubInterval < 0 {
-		return 100 * 365 * 24 * time.Hour
-	}
-	return r.cfg.ScrubInterval
 }
 
 const (

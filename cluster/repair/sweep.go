@@ -18,7 +18,7 @@ import (
 )
 
 // maxSuspects is the maximum number of suspected orphans that can be waiting for their second
-// check. At this limit, the scan pauses until the next round. A local drive that was marked as lost
+// check, and is multiplied by shardmove.DriveSet.Scale. At this limit, the scan pauses until the next round. A local drive that was marked as lost
 // has the higher limit maxSuspectsOnLostDrive, because all of its shards are orphans or soon will
 // be.
 const (
@@ -79,10 +79,10 @@ func (r sweeper) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]str
 		var err error
 		for page := range slices.Chunk(shards, pageSize) {
 			if err == nil {
-				err = errors.Join(r.deleteOrphans(ctx, key.drive, key.group, page), throttleSweep(ctx, len(page)))
+				err = errors.Join(r.deleteOrphans(ctx, key.drive, key.group, page), r.throttle(ctx, len(page)))
 			}
 			// Use at most half the capacity, so that a failing drive cannot crowd out the others.
-			if err != nil && len(found) < maxSuspects/2 {
+			if err != nil && len(found) < r.scaled(maxSuspects)/2 {
 				for _, s := range page {
 					found[suspectedOrphan{key.drive, s}] = struct{}{}
 				}
@@ -102,12 +102,14 @@ func (r sweeper) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]str
 	return found, failure
 }
 
-// throttleSweep is called after a query for numShards shards. It sleeps long enough to keep the
+func (r sweeper) scaled(limit int) int { return limit * int(r.driveSet().Scale()) }
+
+// throttle is called after a query for numShards shards. It sleeps long enough to keep the
 // rate within sweepShardsPerSecond.
-func throttleSweep(ctx context.Context, numShards int) error {
+func (r sweeper) throttle(ctx context.Context, numShards int) error {
 	jobs.Advance(ctx, numShards)
 	if numShards == pageSize {
-		return jobs.Pace(ctx, pageSize*time.Second/sweepShardsPerSecond)
+		return jobs.Pace(ctx, pageSize*time.Second/time.Duration(r.scaled(sweepShardsPerSecond)))
 	}
 	return ctx.Err()
 }
@@ -129,7 +131,7 @@ func (r sweeper) sweepDrive(ctx context.Context, d id.Drive, budget time.Duratio
 			position.Save(ctx, pos)
 		}
 	}(pos)
-	capacity := maxSuspects
+	capacity := r.scaled(maxSuspects)
 	if r.isLost(d) {
 		capacity = maxSuspectsOnLostDrive
 	}
@@ -143,7 +145,7 @@ func (r sweeper) sweepDrive(ctx context.Context, d id.Drive, budget time.Duratio
 		if err != nil {
 			return err // do not read page: the abandoned call may still write to it
 		}
-		if err := errors.Join(r.collectSuspects(ctx, d, page, suspects), throttleSweep(ctx, len(page))); err != nil {
+		if err := errors.Join(r.collectSuspects(ctx, d, page, suspects), r.throttle(ctx, len(page))); err != nil {
 			return err
 		}
 		if len(page) < pageSize {

@@ -2,10 +2,36 @@ package repair
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/jobs"
 )
+
+// The default scrub intervals. A hard disk that clients keep busy is scrubbed at about 17 MB/s, so one
+// that is larger than largeDiskBytes may need more than half of defaultScrubInterval.
+const (
+	defaultScrubInterval   = 7 * 24 * time.Hour
+	largeDiskScrubInterval = 30 * 24 * time.Hour
+	largeDiskBytes         = 5_000_000_000_000
+)
+
+// scrubPeriod returns the scrub interval, or a century if periodic scrubs are disabled.
+func (r *scrubber) scrubPeriod() time.Duration {
+	isLargeDisk := func(d cluster.DriveView) bool {
+		return d.Status.Rotational && d.Status.TotalBytes > largeDiskBytes && !r.isLost(d.ID)
+	}
+	switch {
+	case r.cfg.ScrubInterval < 0:
+		return 100 * 365 * 24 * time.Hour
+	case r.cfg.ScrubInterval > 0:
+		return r.cfg.ScrubInterval
+	case slices.ContainsFunc(r.driveSet().View.Drives, isLargeDisk):
+		return largeDiskScrubInterval
+	}
+	return defaultScrubInterval
+}
 
 // scrubSpeedMargin is how much faster than strictly necessary a scrub reads by default. The margin
 // covers the time that the scrub yields to clients.

@@ -36,6 +36,7 @@ const (
 type DriveSet struct {
 	View   *cluster.View
 	drives map[id.Drive]driveEntry
+	scale  int64
 }
 
 type driveEntry struct {
@@ -62,6 +63,7 @@ func NewDriveSet(v *cluster.View) *DriveSet {
 		}
 		f.drives[d.ID] = driveEntry{d, disposition, cluster.EffectiveDriveState(d, leaving[d.Node])}
 	}
+	f.scale = f.computeScale()
 	return f
 }
 

@@ -34,20 +34,21 @@ type Group struct {
 type Repair struct {
 	// FullRedundancy is true if no shard is known to be missing.
 	FullRedundancy bool
-	Queued         int64     // data IDs awaiting repair, in all groups
-	RebuiltShards  int64     // counter
-	FailedRebuilds int64     // counter; failed rebuilds are retried
-	ScrubbedShards int64     // counter
-	DamagedShards  int64     // counter; corrupt or missing shards found by scrub
-	WrongShards    int64     // counter; the damaged shards that were detected only by comparison with other shards
-	LostData       int64     // data IDs with too few shards left
-	UndecidedData  int64     // data IDs with inconsistent shards after the last scrub
-	DamagedObjects int64     // found by the last deep scrub
-	Scrubs         int64     // counter; completed scrubs
-	LastScrub      time.Time // end of the last completed scrub, or zero
-	GarbageData    int64     // data IDs awaiting garbage collection
-	ReclaimedData  int64     // counter
-	OrphanShards   int64     // counter; removed because no manifest references them
+	Queued         int64         // data IDs awaiting repair, in all groups
+	RebuiltShards  int64         // counter
+	FailedRebuilds int64         // counter; failed rebuilds are retried
+	ScrubbedShards int64         // counter
+	DamagedShards  int64         // counter; corrupt or missing shards found by scrub
+	WrongShards    int64         // counter; the damaged shards that were detected only by comparison with other shards
+	LostData       int64         // data IDs with too few shards left
+	UndecidedData  int64         // data IDs with inconsistent shards after the last scrub
+	DamagedObjects int64         // found by the last deep scrub
+	Scrubs         int64         // counter; completed scrubs
+	LastScrub      time.Time     // end of the last completed scrub, or zero
+	ScrubInterval  time.Duration // 0 if periodic scrubs are disabled
+	GarbageData    int64         // data IDs awaiting garbage collection
+	ReclaimedData  int64         // counter
+	OrphanShards   int64         // counter; removed because no manifest references them
 }
 
 // snapshotCollector emits a fixed set of metrics. It reads the state only once per scrape, so that
@@ -144,6 +145,7 @@ func repairCollector(read func() Repair) prometheus.Collector {
 		{"scrub_undecided_data", "Objects and parts with inconsistent shards for which the last scrub could not identify the corrupt ones.", prometheus.GaugeValue},
 		{"scrub_damaged_objects", "Objects that failed checksum verification in the last deep scrub.", prometheus.GaugeValue},
 		{"lost_data", "Objects and parts that are unreadable because too few shards remain.", prometheus.GaugeValue},
+		{"scrub_interval_seconds", "Interval between periodic scrubs, or 0 if they are disabled.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		r := read()
@@ -153,7 +155,8 @@ func repairCollector(read func() Repair) prometheus.Collector {
 		}
 		for i, v := range []float64{boolToFloat(r.FullRedundancy), float64(r.Queued), float64(r.RebuiltShards), float64(r.FailedRebuilds),
 			float64(r.ScrubbedShards), float64(r.DamagedShards), float64(r.Scrubs), last, float64(r.GarbageData),
-			float64(r.ReclaimedData), float64(r.OrphanShards), float64(r.WrongShards), float64(r.UndecidedData), float64(r.DamagedObjects), float64(r.LostData)} {
+			float64(r.ReclaimedData), float64(r.OrphanShards), float64(r.WrongShards), float64(r.UndecidedData), float64(r.DamagedObjects), float64(r.LostData),
+			r.ScrubInterval.Seconds()} {
 			emit(i, v)
 		}
 	}

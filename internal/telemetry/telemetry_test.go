@@ -71,7 +71,7 @@ func TestClusterStateIsReadAtEachScrape(t *testing.T) {
 		Groups: func() []Group { return []Group{{Number: 3, Leader: leader, Term: 2, Applied: 99}} },
 		Repair: func() Repair {
 			return Repair{FullRedundancy: leader, Queued: 1, RebuiltShards: 2, FailedRebuilds: 3, ScrubbedShards: 4, DamagedShards: 5,
-				Scrubs: 9, LastScrub: time.Unix(1234, 0), GarbageData: 6, ReclaimedData: 7, OrphanShards: 8, WrongShards: 10, UndecidedData: 11, DamagedObjects: 12, LostData: 13}
+				Scrubs: 9, LastScrub: time.Unix(1234, 0), GarbageData: 6, ReclaimedData: 7, OrphanShards: 8, WrongShards: 10, UndecidedData: 11, DamagedObjects: 12, LostData: 13, ScrubInterval: time.Hour}
 		},
 		Lifecycle: func() Lifecycle {
 			return Lifecycle{Scanned: 21, Expired: 22, Removed: 23, Markers: 24, Aborted: 25, Locked: 26, Changed: 27, Failed: 28, Walks: 29, LastWalk: time.Unix(2345, 0)}
@@ -91,7 +91,7 @@ func TestClusterStateIsReadAtEachScrape(t *testing.T) {
 		`holdfast_lifecycle_changed_total 27`, `holdfast_lifecycle_failed_total 28`, `holdfast_lifecycle_walks_total 29`,
 		`holdfast_lifecycle_last_walk_timestamp_seconds 2345`,
 		`holdfast_scrub_wrong_shards_total 10`, `holdfast_scrub_undecided_data 11`, `holdfast_scrub_damaged_objects 12`, `holdfast_lost_data 13`,
-		`holdfast_scrubs_total 9`, `holdfast_last_scrub_timestamp_seconds 1234`,
+		`holdfast_scrubs_total 9`, `holdfast_scrub_interval_seconds 3600`, `holdfast_last_scrub_timestamp_seconds 1234`,
 	)
 	leader = true
 	checkLines(t, scrape(t, m), `holdfast_group_leader{group="3"} 1`, `holdfast_full_redundancy 1`)

@@ -84,11 +84,11 @@ groups:
           action: "If the cluster ever ran 0.2.0, run holdfast admin scrub --deep. Otherwise test the nodes' memory; see docs/troubleshooting.md."
 
       - alert: HoldfastScrubOverdue
-        expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 21 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0
+        expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > holdfast_scrub_interval_seconds{job="holdfast"} + 14 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has not completed a scrub in three weeks"
-          action: "Run holdfast admin scrub status. The default scrub interval is one week."
+          summary: "{{ $labels.instance }} is two weeks late with its scrub"
+          action: "Run holdfast admin scrub status."
 
       - alert: HoldfastServerErrors
         expr: |
