@@ -107,7 +107,7 @@ func TestTranslateKeepsInvalidDocumentsInvalid(t *testing.T) {
 	for _, doc := range []string{
 		`null`, `{`, `{"Statement":[]}`, `{"Statement":[null]}`, `{"Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"*"},1]}`,
 		singleStatementPolicy(`"Effect":"Allow","effect":"Deny","Action":"s3:*","Resource":"*"`),
-		singleStatementPolicy(`"Effect":"Allow","Action":"s3:*","Resource":"*","Conditon":{}`),
+		singleStatementPolicy(`"Effect":"Allow","Action":"s3:*","Resource":"*","Conditions":{}`),
 		singleStatementPolicy(`"Effect":{},"Sid":[],"Action":["s3:GetObject",1],"Resource":{}`),
 	} {
 		got := Translate([]byte(doc), AdminAPI).Text
