@@ -75,7 +75,11 @@ func (s *server) newConsole() http.Handler {
 func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore *access.Store, keys kms.KMS) (*importer.Importer, error) {
 	return importer.New(importer.Config{
 		Engine: engine, Metadata: s.core.meta, S3: api, Users: accessStore, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
-		Root: s.rootCredentials(),
+		Root: s.rootCredentials(), Targets: s.core.storage.events.Load().targets,
+		Options: importer.ServerOptions{
+			AnyRegion: s.cfg.AnyRegion, IgnoreACLs: s.cfg.IgnoreACLs, PlaceholderRoles: s.cfg.PlaceholderRoles, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
+			PostSignatureV2: s.cfg.PostSignatureV2, CORSOrigins: s.cfg.CORSOrigins, Domains: s.cfg.Domains,
+		},
 		CheckMasterKey: func(ctx context.Context, keyID string) error {
 			return kms.CheckKey(ctx, keys, s.cfg.kmsNames(accessStore.FirstAccount().ID), keyID)
 		},

@@ -72,8 +72,8 @@ type ImportEnd struct {
 
 func importRoutes() []*route {
 	return []*route{
-		ListImports.route, AddImportSource.route, ListImportSources.route, PlanImport.route, PlanUserImport.route, ImportUsers.route,
-		StartImport.route, StopImport.route, SkipImport.route, VerifyImport.route, SwitchImport.route, FinishImport.route,
+		ListImports.route, AddImportSource.route, ListImportSources.route, PlanImport.route, PlanImportBehavior.route, PlanUserImport.route,
+		ImportUsers.route, StartImport.route, StopImport.route, SkipImport.route, VerifyImport.route, SwitchImport.route, FinishImport.route,
 	}
 }
 
@@ -98,6 +98,12 @@ var ListImportSources = declare("GET imports/sources", policy.AdminImportBuckets
 var PlanImport = declare("GET imports/plan", policy.AdminImportBuckets,
 	func(ctx context.Context, c *call, r SourceBuckets) ([]importer.PlannedBucket, error) {
 		return c.cfg.Imports.Plan(ctx, r.Source, r.Buckets)
+	}, slow)
+
+// PlanImportBehavior returns the server-wide behavior that changes for the clients of a MinIO source.
+var PlanImportBehavior = declare("GET imports/plan/behavior", policy.AdminImportBuckets,
+	func(ctx context.Context, c *call, r SourceRef) ([]importer.BehaviorChange, error) {
+		return c.cfg.Imports.PlanBehavior(ctx, r.Source)
 	}, slow)
 
 // PlanUserImport returns what importing the users would change, or null if the source is not MinIO.

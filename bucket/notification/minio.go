@@ -75,9 +75,29 @@ func (c *Config) CheckOverlaps() error {
 	return nil
 }
 
-// MaxSubscribers returns an upper bound for the number of subscribers of one operation. A target
+const (
+	// maxCommandSubscribers is the number of subscribers that meta/fsm accepts in one command.
+	maxCommandSubscribers = 8
+	// replicationReserve is the number of subscribers that is kept free for replication.
+	replicationReserve = 2
+	// deletionSubscribers is the highest number of subscribers for rules that do not overlap.
+	deletionSubscribers = 2
+)
+
+// CheckFanOut returns an error if an operation could have too many subscribers in a bucket with the
+// given number of replication targets.
+func (c *Config) CheckFanOut(replicationTargets int) error {
+	limit := max(deletionSubscribers, maxCommandSubscribers-max(replicationReserve, replicationTargets))
+	if n := c.maxSubscribers(); n > limit {
+		return invalidArgumentError("An event can go to at most %d targets, but these rules select up to %d. "+
+			"A target counts twice if it receives both kinds of deletion.", limit, n)
+	}
+	return nil
+}
+
+// maxSubscribers returns an upper bound for the number of subscribers of one operation. A target
 // can count twice for a deletion, which subscribes to the events for both of its possible outcomes.
-func (c *Config) MaxSubscribers() (most int) {
+func (c *Config) maxSubscribers() (most int) {
 	all := make([]*Rule, len(c.Rules))
 	for i := range all {
 		all[i] = &c.Rules[i]

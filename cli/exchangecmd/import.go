@@ -2,8 +2,10 @@ package exchangecmd
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -63,7 +65,9 @@ In this command, --credentials-file, --ca and --region apply to the source. To s
 cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
 		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
 	}
+	connected := false
 	send := cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
+		connected = true
 		if strings.ContainsAny(address, "@?") { // the address is sent in the query, which proxies log
 			return errors.New("--url must not contain a user, password or query; provide credentials with --credentials-file")
 		}
@@ -84,7 +88,15 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 				return err
 			}
 		}
-		return send(cmd, args)
+		// The general advice names flags that have another meaning here.
+		err := send(cmd, args)
+		if untrusted, ok := errors.AsType[x509.UnknownAuthorityError](err); ok {
+			return fmt.Errorf("the certificate of this cluster is not trusted (set HOLDFAST_CA to its ca.pem; in this command, --ca applies to the source): %w", untrusted)
+		}
+		if err != nil && !connected {
+			return fmt.Errorf("%w (in this command, --credentials-file and --ca apply to the source; for this cluster, set HOLDFAST_CREDENTIALS_FILE and HOLDFAST_CA)", err)
+		}
+		return err
 	}
 	cmd.Flags().StringVar(&address, "url", "", "`URL` of the store, for example https://minio:9000")
 	cmdline.PathVar(cmd.Flags(), &credentials, "credentials-file", "", "`file` with the access key and secret key of the store, mode 0600")
@@ -122,7 +134,7 @@ func newImportSourceListCmd(cli *session.CLI) *cobra.Command {
 func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
 		Use: "plan SOURCE [BUCKET...]", Short: "Show what an import would copy",
-		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users and policies.\nMakes no changes.",
+		Long:    "Counts the keys, versions and bytes in the source's buckets for up to 40 seconds, and lists anything\nthat cannot be imported or will behave differently. For MinIO, this includes users, policies\nand server settings. Makes no changes.",
 		Example: "  holdfast admin import plan old\n  holdfast admin import plan old photos backups",
 	}, func(ctx context.Context, s *session.Session, args []string) error {
 		if !s.JSON {
@@ -151,6 +163,11 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 					fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
 				}
 			}
+			if changes, err := admin.PlanImportBehavior.Call(ctx, s.Client, admin.SourceRef{Source: args[0]}); err != nil {
+				fmt.Fprintf(s.Out, "\nThe server settings were not compared: %s\n", display.Printable(err.Error()))
+			} else {
+				printBehaviorChanges(s.Out, changes)
+			}
 			// Buckets can be imported even if the credentials lack permission to export users.
 			if users, err := admin.PlanUserImport.Call(ctx, s.Client, admin.SourceUsers{Source: args[0]}); err != nil {
 				fmt.Fprintf(s.Out, "\nThe users were not compared: %s\n", display.Printable(err.Error()))
@@ -160,6 +177,23 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 			}
 		})
 	})
+}
+
+func printBehaviorChanges(w io.Writer, changes []importer.BehaviorChange) {
+	if len(changes) == 0 {
+		return
+	}
+	fmt.Fprintln(w, "\nChanges for the clients of MinIO:")
+	avoidable := false
+	for _, c := range changes {
+		if c.Option != "" {
+			c.Description, avoidable = c.Description+" (to avoid this: "+c.Option+")", true
+		}
+		fmt.Fprintln(w, "  -", display.Printable(c.Description))
+	}
+	if avoidable {
+		fmt.Fprintln(w, "Recommended: start every node with --minio-compatible and the source's MINIO_ variables, which sets these options.")
+	}
 }
 
 // importBuckets parses the arguments SOURCE [BUCKET...].

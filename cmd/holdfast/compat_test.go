@@ -228,6 +228,7 @@ POST targets/remove?target=hook&force=true
 POST imports/sources/add?source=old&url={store}&region=us-east-1 {keys}
 GET imports/sources
 GET imports/plan?source=old&buckets=photos
+GET imports/plan/behavior?source=old
 GET imports/plan/users?source=old&root=%2F
 !POST imports/users?source=old&root=%2F
 POST imports/start?source=old&buckets=photos&parallel=1&bytes_per_second=1000000

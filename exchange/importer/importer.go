@@ -35,6 +35,10 @@ type Config struct {
 	// CheckMasterKey returns an error if objects cannot be encrypted with the given SSE-KMS key. If
 	// it is nil, all keys are assumed to be usable.
 	CheckMasterKey func(ctx context.Context, keyID string) error
+	// Targets provides the targets that imported rules refer to. If it is nil, there are none.
+	Targets Targets
+	// Options is compared with the behavior of a MinIO source.
+	Options ServerOptions
 	// Region is the region used to sign requests to the S3 handler.
 	Region string
 	// Secret is the cluster's root key. It encrypts the secret access keys of the import sources.
@@ -55,6 +59,9 @@ func (c *Config) validate() error {
 	}
 	c.PassInterval = cmp.Or(c.PassInterval, 30*time.Second)
 	c.PollInterval = cmp.Or(c.PollInterval, 2*time.Second)
+	if c.Targets == nil {
+		c.Targets = noTargets{}
+	}
 	if c.Rand == nil {
 		c.Rand = rand.Reader
 	}

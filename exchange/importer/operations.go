@@ -3,7 +3,9 @@ package importer
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -44,7 +46,9 @@ func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*
 		return nil, invalidArgument("%v", err)
 	}
 	defer r.Close()
-	if _, err := r.bucketNames(ctx); err != nil {
+	if _, err := r.bucketNames(ctx); errors.As(err, new(x509.UnknownAuthorityError)) {
+		return nil, invalidArgument("Cannot list the buckets of the source: %v. Set --ca to a file with the source's CA certificate.", err)
+	} else if err != nil {
 		return nil, invalidArgument("Cannot list the buckets of the source: %v", err)
 	}
 	if s.Sealed, err = i.box.Seal([]byte(secretKey), s.Name); err != nil {

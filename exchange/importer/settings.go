@@ -43,6 +43,9 @@ type setting struct {
 	// validate checks a document without applying it. If nil, errors are detected only when the
 	// document is applied.
 	validate func(bucket, text string) error
+	// preview replaces validate for a document whose validity depends on this cluster. It may add
+	// notes to f.
+	preview func(i *Importer, ctx context.Context, from *remote, f *convertedSetting) error
 	// normalize converts a document to the form that this cluster stores. If normalize is nil, the
 	// document is stored unchanged except for white space.
 	normalize func(text string) (string, error)
@@ -81,9 +84,6 @@ func objectLockSetting() setting {
 
 // bucketSettings returns the importable settings in the order in which they must be applied.
 func bucketSettings() []setting {
-	needsTarget := func(string, string) error {
-		return errors.New("the rules reference targets that do not exist; run \"holdfast admin target add\" before \"holdfast admin import switch\"")
-	}
 	return []setting{
 		withParser(setting{name: "versioning", permission: policy.GetBucketVersioning, presenceMarker: "<Status>", required: true, convert: convertVersioning}, versioning.Parse),
 		objectLockSetting(),
@@ -103,11 +103,11 @@ func bucketSettings() []setting {
 		withParser(setting{name: "lifecycle", permission: policy.GetLifecycleConfiguration, absentCodes: []string{"NoSuchLifecycleConfiguration"}, atSwitch: true, convert: convertLifecycle}, lifecycle.Parse),
 		// Notification rules refer to targets. If the operator has not defined the targets in this
 		// cluster, the status lists the rules as not imported.
-		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, validate: needsTarget}, notification.ParseRequest),
+		withParser(setting{name: "notification", permission: policy.GetBucketNotification, presenceMarker: "<Event>", atSwitch: true, preview: (*Importer).previewNotification}, notification.ParseRequest),
 		// The logging configuration is not imported until clients switch to this cluster. By then,
 		// the bucket that receives the logs has been imported, along with its policy.
 		withParser(setting{name: "logging", permission: policy.GetBucketLogging, presenceMarker: "<LoggingEnabled>", atSwitch: true}, logging.Parse),
-		withParser(setting{name: "replication", permission: policy.GetReplicationConfiguration, absentCodes: []string{"ReplicationConfigurationNotFoundError"}, atSwitch: true, validate: needsTarget}, replication.Parse),
+		withParser(setting{name: "replication", permission: policy.GetReplicationConfiguration, absentCodes: []string{"ReplicationConfigurationNotFoundError"}, atSwitch: true, preview: (*Importer).previewReplication}, replication.Parse),
 	}
 }
 
@@ -188,7 +188,9 @@ func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string
 		if err != nil && (s.required || errors.Is(err, client.ErrUnavailable)) {
 			return state, blockers, fmt.Errorf("reading the %s setting: %w", s.name, err)
 		}
-		if err == nil && f.text != nil && s.validate != nil {
+		if err == nil && f.text != nil && s.preview != nil {
+			err = s.preview(i, ctx, r, &f)
+		} else if err == nil && f.text != nil && s.validate != nil {
 			if err = s.validate(bucket, string(f.text)); err == nil && s.name == "encryption" {
 				err = i.checkMasterKey(ctx, f.text)
 			}

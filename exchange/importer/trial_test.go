@@ -14,14 +14,16 @@ import (
 	"holdfast/object"
 )
 
+const minioBucketList = `<ListAllMyBucketsResult><Owner><ID>02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4</ID></Owner>` +
+	`<Buckets><Bucket><Name>aaa</Name></Bucket></Buckets></ListAllMyBucketsResult>`
+
 // actAsMinIO makes the store identify itself as MinIO with the single bucket "aaa", and return doc
 // for one setting of that bucket.
 func (s *store) actAsMinIO(setting, doc string) {
 	s.intercept(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case r.URL.Path == "/":
-			_, _ = io.WriteString(w, `<ListAllMyBucketsResult><Owner><ID>02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f66bdbf4</ID></Owner>`+
-				`<Buckets><Bucket><Name>aaa</Name></Bucket></Buckets></ListAllMyBucketsResult>`)
+			_, _ = io.WriteString(w, minioBucketList)
 		case r.URL.Query().Has(setting):
 			_, _ = io.WriteString(w, doc)
 		default:

@@ -3,7 +3,9 @@ package targets
 import (
 	"cmp"
 	"context"
+	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"reflect"
@@ -168,6 +170,9 @@ func (t *Targets) SendTestEvent(ctx context.Context, name string) error {
 	err := t.Test(ctx, name, &metapb.EventSource{Bucket: "test", Region: t.cfg.Region})
 	if err == nil || kind.Is(err, kind.NotFound) {
 		return err
+	}
+	if errors.As(err, new(x509.UnknownAuthorityError)) {
+		err = fmt.Errorf("%w; add the target again with its CA certificate in --target-ca", err)
 	}
 	return kind.New(kind.InvalidArgument, "The target %q did not accept the test event: %v", name, err)
 }

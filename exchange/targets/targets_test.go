@@ -139,6 +139,17 @@ func TestEnsureStoresOnlyChanges(t *testing.T) {
 	}
 }
 
+func TestUntrustedTargetNamesItsCAFlag(t *testing.T) {
+	h, all := httptest.NewTLSServer(http.NotFoundHandler()), newTestTargets(t, metatest.New(1), newClusterSecret(t), &fakeOutboxes{})
+	defer h.Close()
+	if _, err := all.Add(t.Context(), Target{Name: "hook", Kind: Webhook, URL: h.URL}, Credentials{}); err != nil {
+		t.Fatal(err)
+	}
+	if err := all.SendTestEvent(t.Context(), "hook"); err == nil || !strings.Contains(err.Error(), "--target-ca") {
+		t.Errorf("got %v", err)
+	}
+}
+
 // TestCredentialsAreSentOnlyToWebhook checks that credentials appear in webhook requests but not in
 // stored records, status output or errors.
 func TestCredentialsAreSentOnlyToWebhook(t *testing.T) {

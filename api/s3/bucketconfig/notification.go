@@ -32,13 +32,6 @@ const targetTestTimeout = 20 * time.Second
 
 const headerSkipValidation = "X-Amz-Skip-Destination-Validation"
 
-const (
-	// maxSubscribers is the number of subscribers that meta/fsm accepts in one command.
-	maxSubscribers = 8
-	// replicationReserve is the number of subscribers that is kept free for replication.
-	replicationReserve = 2
-)
-
 func (*Service) getNotification(_ context.Context, r *Request) ([]byte, error) {
 	doc, err := r.stored(&notification.Config{}, 0)
 	if config, parseErr := notification.Parse(string(doc)); parseErr == nil { // otherwise the owner needs the document to correct it
@@ -62,9 +55,8 @@ func (s *Service) onPutNotification(ctx context.Context, r *Request, value xmlio
 	if err := s.testTargets(ctx, r, config, destinations); err != nil {
 		return err
 	}
-	if n, limit := config.MaxSubscribers(), s.subscriberLimit(r.Bucket); n > limit {
-		return kind.New(kind.InvalidArgument, "An event can go to at most %d targets, but these rules select up to %d. "+
-			"A target counts twice if it receives both kinds of deletion.", limit, n)
+	if err := config.CheckFanOut(s.countReplicationTargets(r.Bucket)); err != nil {
+		return err
 	}
 	change.Documents[settingNotification] = marshal(config)
 	return nil
@@ -98,17 +90,15 @@ func (s *Service) bindRules(ctx context.Context, config *notification.Config) (a
 	return all, nil
 }
 
-// subscriberLimit returns the number of notification subscribers that an operation in b can have
-// in addition to the replication targets. It is never too low for rules that do not overlap.
-func (s *Service) subscriberLimit(b *object.BucketInfo) int {
-	const perDeletion = 2
+// countReplicationTargets returns the number of targets in the replication rules of b.
+func (s *Service) countReplicationTargets(b *object.BucketInfo) int {
 	stores := map[string]bool{}
 	if config := s.Rules(b).Replicas; config != nil {
 		for i := range config.Rules {
 			stores[object.ReplicationTarget(b, &config.Rules[i])] = true
 		}
 	}
-	return max(perDeletion, maxSubscribers-max(replicationReserve, len(stores)))
+	return len(stores)
 }
 
 // testTargets returns an error that lists the destinations that the bucket cannot use.
