@@ -98,7 +98,7 @@ func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore
 	if s.network != nil {
 		a.Node = s.network.self.ID
 	}
-	a.Targets = s.core.storage.events.Load().targets
+	a.Targets = bootstrapTargets{s.core.storage.events.Load().targets}
 	s.bootstrap.Store(a)
 	ctx, cancel := context.WithTimeout(context.Background(), maxBootstrapWait)
 	defer cancel()

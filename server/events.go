@@ -6,6 +6,7 @@ import (
 
 	"holdfast/api/s3/authz"
 	"holdfast/cluster/outbox"
+	"holdfast/exchange/bootstrap"
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 	"holdfast/identity/access"
@@ -52,6 +53,15 @@ func newDecryptCheck(accessStore *access.Store, names kms.Names) func(ctx contex
 		i, err := accessStore.Principal(ctx, principal)
 		return err == nil && i != nil && authz.CanDecrypt(names, i, key, time.Now()), err
 	}
+}
+
+// bootstrapTargets implements bootstrap.Targets.
+type bootstrapTargets struct{ targets *targets.Targets }
+
+func (b bootstrapTargets) Ensure(ctx context.Context, t *bootstrap.Target, files bootstrap.PEMFiles) (bool, error) {
+	return b.targets.Ensure(ctx,
+		targets.Target{Name: t.Name, Kind: t.Kind, URL: t.URL, Format: targets.FormatMinIO, Topic: t.Topic, Exchange: t.Exchange, Batch: t.Batch, Core: t.Core, CA: files.CA},
+		targets.Credentials{User: t.User, Password: t.Password, Token: t.Token, Certificate: files.Certificate, Key: files.Key})
 }
 
 // replicationService combines the replication targets with the scanner for existing objects.

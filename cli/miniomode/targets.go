@@ -80,22 +80,22 @@ func (v targetVariables) addAuditTarget(kind string) error {
 		if err != nil || n < 1 {
 			return fmt.Errorf("%s must be a positive number, got %q", v.name("BATCH_SIZE"), text)
 		}
-		target.Settings.Batch = min(n, targets.MaxBatch)
+		target.Batch = min(n, targets.MaxBatch)
 	}
 	if len(v.Data) > 0 {
 		v.set("audit-log", v.name("ENABLE"), filepath.Join(v.Data[0], drive.NodeDirName, "audit"))
 	}
 	v.Targets = append(v.Targets, target)
-	return v.flags.Set("audit-target", target.Settings.Name)
+	return v.flags.Set("audit-target", target.Name)
 }
 
 // parse returns the target that the variables describe. Its errors contain no addresses or secrets.
 func (v targetVariables) parse(name, kind string) (t bootstrap.Target, err error) {
-	t.Settings = targets.Target{Name: name, Kind: kind, Format: targets.FormatMinIO}
+	t.Name, t.Kind = name, kind
 	v.accept("COMMENT", "QUEUE_DIR", "QUEUE_LIMIT") // the cluster queues events in its metadata
 	switch kind {
 	case targets.Webhook:
-		t.Credentials.Token, t.CertFile, t.KeyFile = v.option("AUTH_TOKEN"), v.option("CLIENT_CERT"), v.option("CLIENT_KEY")
+		t.Token, t.CertFile, t.KeyFile = v.option("AUTH_TOKEN"), v.option("CLIENT_CERT"), v.option("CLIENT_KEY")
 		err = v.parseAddress(&t, "ENDPOINT", "http")
 	case targets.Kafka:
 		err = v.parseKafka(&t)
@@ -111,7 +111,8 @@ func (v targetVariables) parse(name, kind string) (t bootstrap.Target, err error
 	if err != nil {
 		return t, err
 	}
-	return t, t.Settings.Validate()
+	settings := targets.Target{Name: name, Kind: kind, URL: t.URL, Topic: t.Topic, Exchange: t.Exchange}
+	return t, settings.Validate()
 }
 
 // parseAddress sets the target's URL from an option, and moves a user and password in the URL to
@@ -126,11 +127,11 @@ func (v targetVariables) parseAddress(t *bootstrap.Target, option, scheme string
 		return fmt.Errorf("%s is missing or is not a valid address", v.name(option))
 	}
 	if u.User != nil {
-		t.Credentials.User = u.User.Username()
-		t.Credentials.Password, _ = u.User.Password()
+		t.User = u.User.Username()
+		t.Password, _ = u.User.Password()
 	}
 	u.User = nil
-	t.Settings.URL = u.String()
+	t.URL = u.String()
 	return nil
 }
 
@@ -148,9 +149,9 @@ func (v targetVariables) parseKafka(t *bootstrap.Target) error {
 		scheme, t.CertFile, t.KeyFile = "kafkas://", v.option("CLIENT_TLS_CERT"), v.option("CLIENT_TLS_KEY")
 	}
 	v.checkVerification(v.enabled("TLS"))
-	t.Settings.URL, t.Settings.Topic = scheme+v.option("BROKERS"), v.option("TOPIC")
+	t.URL, t.Topic = scheme+v.option("BROKERS"), v.option("TOPIC")
 	if v.enabled("SASL") {
-		t.Credentials.User, t.Credentials.Password = v.option("SASL_USERNAME"), v.option("SASL_PASSWORD")
+		t.User, t.Password = v.option("SASL_USERNAME"), v.option("SASL_PASSWORD")
 		// Falling back to PLAIN would reveal a password that SCRAM never sends.
 		if mechanism := v.option("SASL_MECHANISM"); mechanism != "" && !strings.EqualFold(mechanism, "plain") {
 			return fmt.Errorf("%s must be plain, got %q", v.name("SASL_MECHANISM"), mechanism)
@@ -161,16 +162,16 @@ func (v targetVariables) parseKafka(t *bootstrap.Target) error {
 
 func (v targetVariables) parseNATS(t *bootstrap.Target) error {
 	v.accept("PING_INTERVAL")
-	t.Settings.Topic, t.Settings.Core = v.option("SUBJECT"), !v.enabled("JETSTREAM")
-	t.Credentials = targets.Credentials{User: v.option("USERNAME"), Password: v.option("PASSWORD"), Token: v.option("TOKEN")}
+	t.Topic, t.Core = v.option("SUBJECT"), !v.enabled("JETSTREAM")
+	t.User, t.Password, t.Token = v.option("USERNAME"), v.option("PASSWORD"), v.option("TOKEN")
 	t.CAFile, t.CertFile, t.KeyFile = v.option("CERT_AUTHORITY"), v.option("CLIENT_CERT"), v.option("CLIENT_KEY")
 	if err := v.parseAddress(t, "ADDRESS", "nats"); err != nil {
 		return err
 	}
-	if rest, plain := strings.CutPrefix(t.Settings.URL, "nats://"); (v.enabled("TLS") || t.CAFile+t.CertFile != "") && plain {
-		t.Settings.URL = "tls://" + rest
+	if rest, plain := strings.CutPrefix(t.URL, "nats://"); (v.enabled("TLS") || t.CAFile+t.CertFile != "") && plain {
+		t.URL = "tls://" + rest
 	}
-	v.checkVerification(strings.HasPrefix(t.Settings.URL, "tls://"))
+	v.checkVerification(strings.HasPrefix(t.URL, "tls://"))
 	if v.enabled("STREAMING") || v.option("USER_CREDENTIALS")+v.option("NKEY_SEED") != "" {
 		return errors.New("NATS Streaming, credentials files and NKeys are not supported")
 	}
@@ -181,16 +182,16 @@ func (v targetVariables) parseAMQP(t *bootstrap.Target) error {
 	// Messages are always mandatory, persistent and confirmed.
 	v.accept("MANDATORY", "DELIVERY_MODE", "PUBLISHER_CONFIRMS", "PUBLISHING_CONFIRMS", "NO_WAIT")
 	v.accept("EXCHANGE_TYPE", "DURABLE", "INTERNAL", "AUTO_DELETED") // covered by the warning below
-	t.Settings.Exchange, t.Settings.Topic = v.option("EXCHANGE"), v.option("ROUTING_KEY")
-	if t.Settings.Exchange != "" {
+	t.Exchange, t.Topic = v.option("EXCHANGE"), v.option("ROUTING_KEY")
+	if t.Exchange != "" {
 		v.warnf("%s: Holdfast does not declare the exchange; events are queued until it exists and routes them to a queue", v.name("EXCHANGE"))
 	}
 	return v.parseAddress(t, "URL", "amqp")
 }
 
 func (v targetVariables) parseRedis(t *bootstrap.Target) error {
-	t.Settings.Topic = v.option("KEY")
-	t.Credentials = targets.Credentials{User: v.option("USER"), Password: v.option("PASSWORD")}
+	t.Topic = v.option("KEY")
+	t.User, t.Password = v.option("USER"), v.option("PASSWORD")
 	if err := v.parseAddress(t, "ADDRESS", "redis"); err != nil {
 		return err
 	}

@@ -20,9 +20,8 @@ func translateTargets(variables string) string {
 	t.applyTargets()
 	var words []any
 	for i := range t.Targets {
-		target := &t.Targets[i]
-		s, c := &target.Settings, &target.Credentials
-		words = append(words, s.Name, s.Format, s.URL, s.Exchange, s.Topic, c.User, c.Password, c.Token, target.CAFile, target.CertFile, target.KeyFile)
+		s := &t.Targets[i]
+		words = append(words, s.Name, s.URL, s.Exchange, s.Topic, s.User, s.Password, s.Token, s.CAFile, s.CertFile, s.KeyFile)
 		if s.Core {
 			words = append(words, "core")
 		}
@@ -40,16 +39,16 @@ func translateTargets(variables string) string {
 func TestTargetVariablesAreTranslated(t *testing.T) {
 	const kafka = "@KAFKA_ENABLE_A=on @KAFKA_BROKERS_A=a:1,b:2 @KAFKA_TOPIC_A=topic "
 	for variables, want := range map[string]string{
-		"@WEBHOOK_ENABLE=on @WEBHOOK_ENDPOINT=http://h/in?a=b @WEBHOOK_AUTH_TOKEN=token @WEBHOOK_QUEUE_DIR=/q":   "_-webhook minio http://h/in?a=b token",
-		"@WEBHOOK_ENABLE_a_b=true @WEBHOOK_ENDPOINT_a_b=https://u:p%40@h @WEBHOOK_CLIENT_CERT_a_b=c.pem":         "a_b-webhook minio https://h u p@ c.pem",
+		"@WEBHOOK_ENABLE=on @WEBHOOK_ENDPOINT=http://h/in?a=b @WEBHOOK_AUTH_TOKEN=token @WEBHOOK_QUEUE_DIR=/q":   "_-webhook http://h/in?a=b token",
+		"@WEBHOOK_ENABLE_a_b=true @WEBHOOK_ENDPOINT_a_b=https://u:p%40@h @WEBHOOK_CLIENT_CERT_a_b=c.pem":         "a_b-webhook https://h u p@ c.pem",
 		"@WEBHOOK_ENABLE=off @WEBHOOK_ENDPOINT=http://h":                                                         "MINIO_NOTIFY_WEBHOOK_ENDPOINT=http://h",
-		kafka + "@WEBHOOK_ENABLE_A=on @WEBHOOK_ENDPOINT_A=http://h":                                              "A-webhook minio http://h A-kafka minio kafka://a:1,b:2 topic",
-		kafka + "@KAFKA_TLS_A=on @KAFKA_SASL_A=on @KAFKA_SASL_USERNAME_A=u @KAFKA_SASL_PASSWORD_A=p":             "A-kafka minio kafkas://a:1,b:2 topic u p",
-		"@NATS_ENABLE=on @NATS_ADDRESS=h:4222 @NATS_SUBJECT=s @NATS_TOKEN=token":                                 "_-nats minio nats://h:4222 s token core",
-		"@NATS_ENABLE=on @NATS_ADDRESS=h:4222 @NATS_SUBJECT=s @NATS_JETSTREAM=on @NATS_CERT_AUTHORITY=ca.pem":    "_-nats minio tls://h:4222 s ca.pem",
-		"@AMQP_ENABLE=on @AMQP_URL=amqp://u:p@h:5672/v @AMQP_ROUTING_KEY=key":                                    "_-amqp minio amqp://h:5672/v key u p",
-		"@REDIS_ENABLE=on @REDIS_ADDRESS=h:6379 @REDIS_KEY=list @REDIS_FORMAT=access @REDIS_PASSWORD=p":          "_-redis minio redis://h:6379 list p",
-		"MINIO_AUDIT_WEBHOOK_ENABLE_x=on MINIO_AUDIT_WEBHOOK_ENDPOINT_x=h MINIO_AUDIT_WEBHOOK_BATCH_SIZE_x=5000": "audit-webhook_x minio http://h 1000 audit-webhook_x /data/NODE/audit",
+		kafka + "@WEBHOOK_ENABLE_A=on @WEBHOOK_ENDPOINT_A=http://h":                                              "A-webhook http://h A-kafka kafka://a:1,b:2 topic",
+		kafka + "@KAFKA_TLS_A=on @KAFKA_SASL_A=on @KAFKA_SASL_USERNAME_A=u @KAFKA_SASL_PASSWORD_A=p":             "A-kafka kafkas://a:1,b:2 topic u p",
+		"@NATS_ENABLE=on @NATS_ADDRESS=h:4222 @NATS_SUBJECT=s @NATS_TOKEN=token":                                 "_-nats nats://h:4222 s token core",
+		"@NATS_ENABLE=on @NATS_ADDRESS=h:4222 @NATS_SUBJECT=s @NATS_JETSTREAM=on @NATS_CERT_AUTHORITY=ca.pem":    "_-nats tls://h:4222 s ca.pem",
+		"@AMQP_ENABLE=on @AMQP_URL=amqp://u:p@h:5672/v @AMQP_ROUTING_KEY=key":                                    "_-amqp amqp://h:5672/v key u p",
+		"@REDIS_ENABLE=on @REDIS_ADDRESS=h:6379 @REDIS_KEY=list @REDIS_FORMAT=access @REDIS_PASSWORD=p":          "_-redis redis://h:6379 list p",
+		"MINIO_AUDIT_WEBHOOK_ENABLE_x=on MINIO_AUDIT_WEBHOOK_ENDPOINT_x=h MINIO_AUDIT_WEBHOOK_BATCH_SIZE_x=5000": "audit-webhook_x http://h 1000 audit-webhook_x /data/NODE/audit",
 	} {
 		if got := translateTargets(variables); got != strings.Replace(want, "NODE", drive.NodeDirName, 1) {
 			t.Errorf("%s:\n got %s\nwant %s", variables, got, want)

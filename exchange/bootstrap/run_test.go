@@ -16,7 +16,6 @@ import (
 
 	"holdfast/exchange/bootstrap"
 	"holdfast/exchange/client"
-	"holdfast/exchange/targets"
 	"holdfast/identity/access"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/metatest"
@@ -128,7 +127,7 @@ func TestStartupWaitsForBuckets(t *testing.T) {
 // targetNames records the names of the targets that were stored.
 type targetNames []string
 
-func (n *targetNames) Ensure(_ context.Context, target targets.Target, _ targets.Credentials) (bool, error) {
+func (n *targetNames) Ensure(_ context.Context, target *bootstrap.Target, _ bootstrap.PEMFiles) (bool, error) {
 	*n = append(*n, target.Name)
 	return true, nil
 }
@@ -136,8 +135,8 @@ func (n *targetNames) Ensure(_ context.Context, target targets.Target, _ targets
 func TestUnreadableTargetFileAffectsOnlyItsTarget(t *testing.T) {
 	s, stored := &fakeS3{}, &targetNames{}
 	a := newFakeApplier(bootstrap.Source{Buckets: []string{"a"}, Targets: []bootstrap.Target{
-		{Settings: targets.Target{Name: "broken"}, CAFile: filepath.Join(t.TempDir(), "missing.pem")},
-		{Settings: targets.Target{Name: "hook"}, Credentials: targets.Credentials{Token: "secret"}},
+		{Name: "broken", CAFile: filepath.Join(t.TempDir(), "missing.pem")},
+		{Name: "hook", Token: "secret"},
 	}}, s)
 	a.Targets = stored
 	a.ApplyAtStartup(t.Context())

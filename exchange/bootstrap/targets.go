@@ -3,53 +3,60 @@ package bootstrap
 import (
 	"context"
 
-	"holdfast/exchange/targets"
 	"holdfast/internal/kind"
 	"holdfast/internal/pki"
 )
 
-// Targets stores event targets. It is implemented by *targets.Targets.
+// Targets stores event targets.
 type Targets interface {
-	Ensure(ctx context.Context, target targets.Target, creds targets.Credentials) (changed bool, err error)
+	// Ensure creates or updates a target. The files hold the contents of the target's PEM files.
+	Ensure(ctx context.Context, target *Target, files PEMFiles) (changed bool, err error)
 }
 
-// Target is an event target to create or update.
+// Target is an event target in MinIO's message format. targets.Target and targets.Credentials
+// describe the fields.
 type Target struct {
-	Settings    targets.Target
-	Credentials targets.Credentials
+	Name, Kind, URL, Topic, Exchange string
+	Batch                            int
+	Core                             bool
+	User, Password, Token            string
 	// CAFile, CertFile and KeyFile optionally name the PEM files with the target's CA certificates,
 	// the client certificate and its private key.
 	CAFile, CertFile, KeyFile string
 }
 
+// PEMFiles holds the contents of the files that a Target names.
+type PEMFiles struct{ CA, Certificate, Key string }
+
 // String returns only the name, because the address and credentials can contain secrets.
-func (t Target) String() string { return t.Settings.Name + " (REDACTED)" }
+func (t Target) String() string { return t.Name + " (REDACTED)" }
 
 // GoString is like String.
 func (t Target) GoString() string { return t.String() }
 
 func (a *Applier) targetSteps() (steps []step) {
 	for i := range a.Source.Targets {
-		t := a.Source.Targets[i]
-		steps = append(steps, step{"target " + t.Settings.Name, func(ctx context.Context) (bool, error) {
-			if err := t.readFiles(); err != nil {
+		t := &a.Source.Targets[i]
+		steps = append(steps, step{"target " + t.Name, func(ctx context.Context) (bool, error) {
+			files, err := t.readFiles()
+			if err != nil {
 				return false, kind.New(kind.InvalidArgument, "%v", err)
 			}
-			return a.Targets.Ensure(ctx, t.Settings, t.Credentials)
+			return a.Targets.Ensure(ctx, t, files)
 		}})
 	}
 	return steps
 }
 
-func (t *Target) readFiles() (err error) {
+func (t *Target) readFiles() (files PEMFiles, err error) {
 	if t.CAFile != "" {
-		t.Settings.CA, err = pki.ReadCertificates(t.CAFile)
+		files.CA, err = pki.ReadCertificates(t.CAFile)
 	}
 	if t.CertFile != "" && err == nil {
-		t.Credentials.Certificate, err = pki.ReadCertificates(t.CertFile)
+		files.Certificate, err = pki.ReadCertificates(t.CertFile)
 	}
 	if t.KeyFile != "" && err == nil {
-		t.Credentials.Key, err = pki.ReadPEM(t.KeyFile)
+		files.Key, err = pki.ReadPEM(t.KeyFile)
 	}
-	return err
+	return files, err
 }
