@@ -98,10 +98,12 @@ func (c *Client) backoff(failures int) time.Duration {
 	return wait.BackoffWithJitter(failures, minBackoff, maxBackoff, float64(random[0])/math.MaxUint8)
 }
 
-// isRetryable reports whether err is transient.
+// isRetryable reports whether err is transient. Vault Enterprise returns 412 if the node has not
+// yet replicated data that the request needs, such as a new token.
 func isRetryable(err error) bool {
 	if s, ok := errors.AsType[*statusError](err); ok {
-		return s.status == http.StatusTemporaryRedirect || s.status == http.StatusTooManyRequests || s.status >= http.StatusInternalServerError
+		return s.status == http.StatusTemporaryRedirect || s.status == http.StatusPreconditionFailed ||
+			s.status == http.StatusTooManyRequests || s.status >= http.StatusInternalServerError
 	}
 	return kms.CodeOf(err) == kms.Unavailable
 }

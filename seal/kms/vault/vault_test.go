@@ -232,7 +232,7 @@ func TestTransientErrorsAreRetried(t *testing.T) {
 		})
 	}
 	const call = "POST transit/datakey/plaintext/derived"
-	for _, status := range []int{429, 500, 502, 503} {
+	for _, status := range []int{412, 429, 500, 502, 503} {
 		fails(2, status)
 		if _, err := c.GenerateDataKey(t.Context(), "derived", one); err != nil || f.countCalls(call) != 3 {
 			t.Errorf("%d: %d calls, %v", status, f.countCalls(call), err)
@@ -244,6 +244,9 @@ func TestTransientErrorsAreRetried(t *testing.T) {
 	if n := f.countCalls(call); n != 3 {
 		t.Errorf("%d calls", n)
 	}
+	fails(100, 412)
+	_, err = c.GenerateDataKey(t.Context(), "derived", one)
+	wantCode(t, err, kms.Unavailable)
 	fails(100, 400) // a client error is not retried
 	_, err = c.GenerateDataKey(t.Context(), "derived", one)
 	wantCode(t, err, kms.InvalidUsage)
