@@ -134,3 +134,17 @@ func TestRootSessionLastsAtMost36Hours(t *testing.T) {
 		t.Errorf("user session after 36 hours: got %d %s, want 200", got.status, got.code)
 	}
 }
+
+func TestTagLengthsCountCharacters(t *testing.T) {
+	b := newFixture(t)
+	b.createUser("ann", "")
+	tag := func(keyLen, valueLen int) reply {
+		return b.call(b.root, ServiceIAM, "TagUser", "UserName", "ann",
+			"Tags.member.1.Key", strings.Repeat("é", keyLen), "Tags.member.1.Value", strings.Repeat("語", valueLen))
+	}
+	if r := tag(128, 256); r.status != 200 {
+		t.Errorf("a tag of the maximum length: %s", r.text)
+	}
+	b.wantError(access.CodeInvalidInput, tag(129, 1))
+	b.wantError(access.CodeInvalidInput, tag(1, 257))
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 )
 
 // IAM quotas. They limit the amount of IAM data that every node must cache. If AWS has an
@@ -21,6 +22,8 @@ const (
 	maxUserGroups       = 10
 	maxTags             = 50
 	maxInline           = 100 // inline policies per entity, regardless of size
+
+	maxTagKey, maxTagValue = 128, 256 // characters
 
 	maxPath        = 512
 	maxDescription = 1000
@@ -83,7 +86,7 @@ func validateTags(tags []Tag) error {
 	for _, t := range tags {
 		low := strings.ToLower(t.Key)
 		switch {
-		case t.Key == "" || len(t.Key) > 128 || len(t.Value) > 256 || strings.HasPrefix(low, "aws:"):
+		case t.Key == "" || utf8.RuneCountInString(t.Key) > maxTagKey || utf8.RuneCountInString(t.Value) > maxTagValue || strings.HasPrefix(low, "aws:"):
 			return newError(CodeInvalidInput, "A tag key must have 1 to 128 characters and must not start with aws:. A tag value must have at most 256 characters.")
 		case seen[low]:
 			return newError(CodeInvalidInput, "Duplicate tag keys found. Please note that Tag keys are case insensitive.")
