@@ -2,6 +2,7 @@ package iam
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -67,38 +68,59 @@ func (c *call) parseSimulation() (sim *simulation, err error) {
 	return sim, err
 }
 
-// runSimulation evaluates the (action, resource) pairs on the requested page and writes the
-// results.
+// runSimulation evaluates the actions on the requested page and writes one result per action.
 func (c *call) runSimulation(sim *simulation) error {
-	page, next, err := c.paginate(len(sim.actions)*len(sim.resources), func(i int) string { return fmt.Sprintf("%04d", i) })
+	page, next, err := c.paginate(len(sim.actions), func(i int) string { return fmt.Sprintf("%04d", i) })
 	if err != nil {
 		return err
 	}
-	pair := func(i int) (action, arn string) {
-		return sim.actions[i/len(sim.resources)], sim.resources[i%len(sim.resources)]
-	}
-	outcomes := make(map[int]*permissions.Outcome, len(page))
+	outcomes := make(map[int][]*permissions.Outcome, len(page)) // by action, in the order of the resources
 	for _, i := range page {
-		if err := c.ctx.Err(); err != nil {
-			return err
-		}
-		action, arn := pair(i)
-		if outcomes[i], err = c.simulateAction(sim, action, arn); err != nil {
-			return err
+		for _, arn := range sim.resources {
+			if err := c.ctx.Err(); err != nil {
+				return err
+			}
+			outcome, err := c.simulateAction(sim, sim.actions[i], arn)
+			if err != nil {
+				return err
+			}
+			outcomes[i] = append(outcomes[i], outcome)
 		}
 	}
-	writeList(c.out, "EvaluationResults", page, func(i int) {
-		action, arn := pair(i)
-		c.out.Elem("EvalActionName", action)
-		c.out.Elem("EvalResourceName", arn)
-		c.writeOutcome(sim.subject, outcomes[i])
-	})
+	writeList(c.out, "EvaluationResults", page, func(i int) { c.writeActionResult(sim, sim.actions[i], outcomes[i]) })
 	c.writePageMarker(next)
 	return nil
 }
 
-func (c *call) writeOutcome(subject *access.Subject, o *permissions.Outcome) {
-	c.out.Elem("EvalDecision", simulatedEffect(o.Decision.Effect))
+// writeActionResult writes the most restrictive outcome of an action together with its resource,
+// followed by the outcome for each resource.
+func (c *call) writeActionResult(sim *simulation, action string, outcomes []*permissions.Outcome) {
+	strictest := slices.IndexFunc(outcomes, func(o *permissions.Outcome) bool { return o.Decision.Effect == policy.ExplicitDeny })
+	if strictest < 0 {
+		strictest = max(0, slices.IndexFunc(outcomes, func(o *permissions.Outcome) bool { return o.Decision.Effect != policy.Allow }))
+	}
+	overall, indexes := permissions.Outcome{Decision: outcomes[strictest].Decision}, make([]int, len(outcomes))
+	for i, o := range outcomes {
+		indexes[i] = i
+		overall.MissingKeys = append(overall.MissingKeys, o.MissingKeys...)
+	}
+	slices.Sort(overall.MissingKeys)
+	overall.MissingKeys = slices.Compact(overall.MissingKeys)
+
+	c.out.Elem("EvalActionName", action)
+	c.out.Elem("EvalResourceName", sim.resources[strictest])
+	c.writeOutcome("EvalDecision", sim.subject, &overall)
+	if slices.Equal(sim.resources, []string{anyResource}) {
+		return
+	}
+	writeList(c.out, "ResourceSpecificResults", indexes, func(i int) {
+		c.out.Elem("EvalResourceName", sim.resources[i])
+		c.writeOutcome("EvalResourceDecision", sim.subject, outcomes[i])
+	})
+}
+
+func (c *call) writeOutcome(decisionElement string, subject *access.Subject, o *permissions.Outcome) {
+	c.out.Elem(decisionElement, simulatedEffect(o.Decision.Effect))
 	c.out.writeElement("MatchedStatements", func() {
 		if o.Decision.Source != nil {
 			c.out.writeElement("member", func() { c.writeMatchedStatement(subject, o.Decision) })

@@ -1,6 +1,8 @@
 package iam
 
 import (
+	"encoding/xml"
+	"fmt"
 	"strings"
 	"testing"
 )
@@ -29,5 +31,29 @@ func TestSimulateCustomPolicy(t *testing.T) {
 		if r.code != "InvalidInput" || !strings.Contains(r.text, c.want) {
 			t.Errorf("%s: %s, want InvalidInput about %s", c.document, r.text, c.want)
 		}
+	}
+}
+
+func TestSimulationReturnsOneResultPerAction(t *testing.T) {
+	b := newFixture(t)
+	const document = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:ListBucket","Resource":"*"},
+		{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::a"},{"Effect":"Deny","Action":"s3:DeleteBucket","Resource":"arn:aws:s3:::c"}]}`
+	r := b.call(b.root, ServiceIAM, "SimulateCustomPolicy", "PolicyInputList.member.1", document,
+		"ActionNames.member.1", "s3:ListBucket", "ActionNames.member.2", "s3:CreateBucket", "ActionNames.member.3", "s3:DeleteBucket",
+		"ResourceArns.member.1", "arn:aws:s3:::a", "ResourceArns.member.2", "arn:aws:s3:::b", "ResourceArns.member.3", "arn:aws:s3:::c")
+	var response struct {
+		Results []struct {
+			EvalActionName, EvalResourceName, EvalDecision string
+			Decisions                                      []string `xml:"ResourceSpecificResults>member>EvalResourceDecision"`
+		} `xml:"SimulateCustomPolicyResult>EvaluationResults>member"`
+	}
+	if err := xml.Unmarshal([]byte(r.text), &response); err != nil {
+		t.Fatal(err)
+	}
+	const want = "[{s3:ListBucket arn:aws:s3:::a allowed [allowed allowed allowed]} " +
+		"{s3:CreateBucket arn:aws:s3:::b implicitDeny [allowed implicitDeny implicitDeny]} " +
+		"{s3:DeleteBucket arn:aws:s3:::c explicitDeny [allowed implicitDeny explicitDeny]}]"
+	if got := fmt.Sprint(response.Results); got != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
