@@ -100,11 +100,9 @@ func TestOutcomeIsResolvedAfterLostResponse(t *testing.T) {
 		must(t, err)
 		up = s.mustCreateUpload("m", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
 		lost()
-		if err := s.AbortUpload(t.Context(), "b", "m", up); l.apply {
-			wantKind(t, err, kind.NoSuchUpload)
-		} else {
-			must(t, err)
-		}
+		must(t, s.AbortUpload(t.Context(), "b", "m", up))
+		_, err = s.ListParts(t.Context(), ListPartsRequest{Bucket: "b", Key: "m", UploadID: up, Limit: 1})
+		wantKind(t, err, kind.NoSuchUpload)
 	}
 }
 

@@ -27,6 +27,7 @@ func (e *Engine) CreateUpload(ctx context.Context, r CreateUploadRequest) (Uploa
 	if err != nil {
 		return UploadInfo{}, err
 	}
+	upload = bindUploadID(upload, t)
 	version := id.Version(upload)
 	t.admission.key = r.Customer
 	key, envelope, err := e.newEnvelope(ctx, encryptionSpec{r.Customer, r.SSE}, t, version)
@@ -236,18 +237,6 @@ func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, err
 		part.Checksum = nil
 	}
 	return part, err
-}
-
-// AbortUpload deletes an upload and its parts.
-func (e *Engine) AbortUpload(ctx context.Context, bucket, key, uploadID string) error {
-	t, u, _, err := e.lookupUpload(ctx, bucket, key, uploadID, false)
-	if err != nil {
-		return err
-	}
-	cmd := e.newCommand(t)
-	cmd.Op = &metapb.Command_AbortUpload{AbortUpload: &metapb.AbortUpload{UploadId: u.UploadId}}
-	_, err = e.commit(ctx, t, cmd)
-	return err
 }
 
 // ListParts returns a page of an upload's parts. It includes their checksums if the upload was

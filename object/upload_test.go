@@ -159,6 +159,21 @@ func TestCompleteRejectsInvalidPartList(t *testing.T) {
 	wantKind(t, s.AbortUpload(t.Context(), "b", "k", up), kind.NoSuchUpload)
 }
 
+func TestRepeatedAbortSucceeds(t *testing.T) {
+	s := newStore(t)
+	up := s.mustCreateUpload("k", nil, metapb.Checksum_NONE, metapb.Checksum_UNSET)
+	part := s.mustUploadPart("k", up, 1, s.randomBytes(100), nil)
+	wantKind(t, s.AbortUpload(t.Context(), "b", "other", up), kind.NoSuchUpload)
+	for range 3 {
+		must(t, s.AbortUpload(t.Context(), "b", "k", up))
+	}
+	_, err := s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: "k", UploadID: up, Parts: []CompletePart{part}})
+	wantKind(t, err, kind.NoSuchUpload)
+	for _, unknown := range []string{"unknown", "ff" + up[2:]} {
+		wantKind(t, s.AbortUpload(t.Context(), "b", "k", unknown), kind.NoSuchUpload)
+	}
+}
+
 // TestUploadsOfOneKeyAreListedByTime checks that, as in S3, the uploads of a key are listed in
 // creation order across pages.
 func TestUploadsOfOneKeyAreListedByTime(t *testing.T) {
