@@ -7,6 +7,7 @@ import (
 	"holdfast/api/auditing"
 	"holdfast/api/s3/params"
 	"holdfast/internal/kind"
+	"holdfast/internal/xmlio"
 )
 
 // minioPrefixes lists the paths of MinIO's own APIs under /minio/.
@@ -110,7 +111,7 @@ func (c *call) rejectMinIOExtension() error {
 		return unsupportedExtensionError("access to the files in a ZIP archive (mc --zip). Download the archive instead")
 	// Reject the header only from MinIO clients. Other clients treat it as ordinary metadata, and
 	// may be copying it from another object.
-	case c.route.op == opPutObject && params.IsTrue(c.r.Header, "X-Amz-Meta-Snowball-Auto-Extract") && strings.HasPrefix(c.header("User-Agent"), "MinIO ("):
+	case c.route.op == opPutObject && params.IsTrue(c.r.Header, "X-Amz-Meta-Snowball-Auto-Extract") && c.isMinIOClient():
 		return unsupportedExtensionError("extraction of Snowball archives. Upload the files individually")
 	}
 	return nil
@@ -120,4 +121,17 @@ func (c *call) rejectMinIOExtension() error {
 // names the extension and may also suggest an alternative.
 func unsupportedExtensionError(description string) error {
 	return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's %s.", description)
+}
+
+// isMinIOClient reports whether the request is from mc or one of MinIO's SDKs.
+func (c *call) isMinIOClient() bool { return strings.HasPrefix(c.header("User-Agent"), "MinIO (") }
+
+// rewordSchemaError removes AWS's sentence about malformed XML from an error that also has a
+// specific reason, if the client is mc or a MinIO SDK. Their users write options, not XML.
+func (c *call) rewordSchemaError(err error) error {
+	reason, found := strings.CutPrefix(err.Error(), xmlio.Malformed().Error()+": ")
+	if !found || !c.isMinIOClient() {
+		return err
+	}
+	return kind.New(kind.MalformedXML, "Invalid %s configuration: %s", c.route.query, reason)
 }

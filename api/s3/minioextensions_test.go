@@ -70,3 +70,36 @@ func TestListingWithMetadataShowsOnlyReadableDetails(t *testing.T) {
 		}
 	}
 }
+
+func TestMinIORuleOptionsAreNamedInErrors(t *testing.T) {
+	b := newTestServer(t).createDocsBucket()
+	rule := func(inner string) string {
+		return "<LifecycleConfiguration><Rule><Status>Enabled</Status><Filter/>" + inner + "</Rule></LifecycleConfiguration>"
+	}
+	versioning := func(inner string) string {
+		return "<VersioningConfiguration><Status>Enabled</Status>" + inner + "</VersioningConfiguration>"
+	}
+	put := func(setting, body, agent string) reply {
+		return b.do("PUT", "/docs?"+setting, body, "Content-Md5", md5Of(body), "User-Agent", agent)
+	}
+	const mc = "MinIO (linux; amd64) minio-go/v7.0.90 mc/RELEASE"
+	for _, c := range []struct{ setting, body, want string }{
+		{"lifecycle", rule("<NoncurrentVersionExpiration><NewerNoncurrentVersions>3</NewerNoncurrentVersions></NoncurrentVersionExpiration>"), "--noncurrent-expire-days 1"},
+		{"lifecycle", rule("<Expiration><Days>3</Days><ExpiredObjectAllVersions>true</ExpiredObjectAllVersions></Expiration>"), "--expire-all-object-versions"},
+		{"lifecycle", rule("<AllVersionsExpiration><Days>3</Days></AllVersionsExpiration>"), "MinIO's AllVersionsExpiration"},
+		{"lifecycle", rule("<DelMarkerExpiration><Days>3</Days></DelMarkerExpiration>"), "--expire-delete-marker"},
+		{"lifecycle", rule("<Transition><Days>3</Days><StorageClass>WARM</StorageClass></Transition>"), "--transition-tier"},
+		{"lifecycle", rule("<Prefix>a</Prefix>"), "Invalid lifecycle configuration: Rule must have either"},
+		{"versioning", versioning("<ExcludedPrefixes><Prefix>a</Prefix></ExcludedPrefixes><ExcludedPrefixes><Prefix>b</Prefix></ExcludedPrefixes>"), "--excluded-prefixes"},
+		{"versioning", versioning("<ExcludeFolders>true</ExcludeFolders>"), "--exclude-folders"},
+	} {
+		if got := put(c.setting, c.body, mc).message(); !strings.Contains(got, c.want) || strings.Contains(got, "XML") {
+			t.Errorf("%s: got %q, want %q", c.body, got, c.want)
+		}
+	}
+	if got := put("lifecycle", rule("<Prefix>a</Prefix>"), "aws-cli/2").message(); !strings.HasPrefix(got, "The XML you provided") {
+		t.Errorf("other clients get %q, want the message of AWS", got)
+	}
+	b.wantStatus(200, put("lifecycle", rule("<Expiration><Days>3</Days><ExpiredObjectAllVersions>false</ExpiredObjectAllVersions></Expiration>"), mc))
+	b.wantStatus(200, put("versioning", versioning("<ExcludeFolders>false</ExcludeFolders>"), mc))
+}

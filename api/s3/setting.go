@@ -41,10 +41,11 @@ func (c *call) putSetting() error {
 		return err
 	}
 	status, err := c.s.buckets.Put(c.ctx, c.settingRequest(b, body))
-	if err == nil {
-		c.w.sendEmpty(status)
+	if err != nil {
+		return c.rewordSchemaError(err)
 	}
-	return err
+	c.w.sendEmpty(status)
+	return nil
 }
 
 func (c *call) deleteSetting(b *object.BucketInfo) error {

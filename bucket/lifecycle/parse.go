@@ -2,6 +2,7 @@ package lifecycle
 
 import (
 	"math"
+	"slices"
 	"time"
 	"unicode/utf8"
 
@@ -48,7 +49,10 @@ func Parse(doc string) (*Config, error) {
 
 func parseRule(e xmlio.Element) (r Rule, hasTransition bool, err error) {
 	f, err := e.Fields("ID?", "Status", "Prefix?", "Filter/?", "Expiration/?", "NoncurrentVersionExpiration/?",
-		"AbortIncompleteMultipartUpload/?", "Transition/*", "NoncurrentVersionTransition/*")
+		"AbortIncompleteMultipartUpload/?", "Transition/*", "NoncurrentVersionTransition/*", "DelMarkerExpiration/?", "AllVersionsExpiration/?")
+	if err == nil {
+		err = rejectMinIOActions(f)
+	}
 	if err != nil {
 		return r, false, err
 	}
@@ -114,10 +118,17 @@ func (r *Rule) validate(hasTransitions bool) error {
 }
 
 func (r *Rule) parseExpiration(e xmlio.Element) error {
-	f, err := e.Fields("Days?", "Date?", "ExpiredObjectDeleteMarker?")
+	f, err := e.Fields("Days?", "Date?", "ExpiredObjectDeleteMarker?", "ExpiredObjectAllVersions?")
 	if err != nil {
 		return err
 	}
+	switch allVersions, err := f.Bool("ExpiredObjectAllVersions"); {
+	case err != nil:
+		return err
+	case allVersions:
+		return allVersionsError("ExpiredObjectAllVersions (mc --expire-all-object-versions)")
+	}
+	delete(f, "ExpiredObjectAllVersions")
 	if len(f) != 1 {
 		return xmlio.Invalid("Expiration must have exactly one of Days, Date and ExpiredObjectDeleteMarker")
 	}
@@ -138,9 +149,13 @@ func (r *Rule) parseExpiration(e xmlio.Element) error {
 }
 
 func (r *Rule) parseNoncurrent(e xmlio.Element) error {
-	f, err := e.Fields("NoncurrentDays", "NewerNoncurrentVersions?")
+	f, err := e.Fields("NoncurrentDays?", "NewerNoncurrentVersions?")
 	if err != nil {
 		return err
+	}
+	if !f.Has("NoncurrentDays") { // optional in MinIO
+		return xmlio.Invalid("NoncurrentVersionExpiration requires NoncurrentDays. " +
+			"To keep only the newest versions (mc --noncurrent-expire-newer), also set NoncurrentDays to 1 (mc --noncurrent-expire-days 1)")
 	}
 	if r.NoncurrentDays, err = parsePositiveInt(f, "NoncurrentDays", "'NoncurrentDays' for NoncurrentVersionExpiration action must be a positive integer"); err != nil {
 		return err
@@ -203,7 +218,7 @@ func checkTransition(e xmlio.Element) error {
 	if err != nil {
 		return err
 	}
-	if _, err := f.OneOf("StorageClass", storageClasses...); err != nil {
+	if err := checkStorageClass(f); err != nil {
 		return err
 	}
 	if f.Has("Days") == f.Has("Date") {
@@ -225,7 +240,7 @@ func checkNoncurrentTransition(e xmlio.Element) error {
 	if err != nil {
 		return err
 	}
-	if _, err := f.OneOf("StorageClass", storageClasses...); err != nil {
+	if err := checkStorageClass(f); err != nil {
 		return err
 	}
 	n, err := f.Int("NoncurrentDays")
@@ -233,6 +248,32 @@ func checkNoncurrentTransition(e xmlio.Element) error {
 		err = invalidArgumentError("'NoncurrentDays' for NoncurrentVersionTransition action must be nonnegative")
 	}
 	return err
+}
+
+// checkStorageClass rejects a transition to a class that AWS does not have, such as a MinIO tier.
+func checkStorageClass(f xmlio.Fields) error {
+	if class := f.TrimmedText("StorageClass"); !slices.Contains(storageClasses, class) {
+		return xmlio.Invalid("StorageClass is %.64q, which is not an S3 storage class. Holdfast has no transitions or tiers "+
+			"(mc --transition-tier, --noncurrent-transition-tier). To copy objects to another store, use replication", class)
+	}
+	return nil
+}
+
+// rejectMinIOActions returns an error if a rule has an action that exists only in MinIO.
+func rejectMinIOActions(rule xmlio.Fields) error {
+	switch {
+	case rule.Has("AllVersionsExpiration"):
+		return allVersionsError("AllVersionsExpiration")
+	case rule.Has("DelMarkerExpiration"):
+		return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's DelMarkerExpiration. Use NoncurrentVersionExpiration with "+
+			"ExpiredObjectDeleteMarker (mc --noncurrent-expire-days, --expire-delete-marker), which also expires the old versions of objects that still exist.")
+	}
+	return nil
+}
+
+func allVersionsError(option string) error {
+	return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's %s. Use Expiration with NoncurrentVersionExpiration "+
+		"(mc --expire-days, --noncurrent-expire-days), which also expires the old versions of objects that still exist.", option)
 }
 
 // storageClasses lists the valid targets of a transition.

@@ -31,7 +31,10 @@ type Config struct {
 // Parse parses a VersioningConfiguration document. It accepts MfaDelete only with the value
 // Disabled.
 func Parse(doc string) (Config, error) {
-	f, err := xmlio.DecodeFields(doc, "VersioningConfiguration", MaxBytes, "Status?", "MfaDelete?")
+	f, err := xmlio.DecodeFields(doc, "VersioningConfiguration", MaxBytes, "Status?", "MfaDelete?", "ExcludedPrefixes/*", "ExcludeFolders?")
+	if err == nil {
+		err = rejectExclusions(f)
+	}
 	if err != nil {
 		return Config{}, err
 	}
@@ -50,6 +53,22 @@ func Parse(doc string) (Config, error) {
 		return Config{}, err
 	}
 	return Config{State(s), mfa == mfaDisabled}, nil
+}
+
+// rejectExclusions returns an error if the document uses MinIO's options to exclude keys from
+// versioning.
+func rejectExclusions(f xmlio.Fields) error {
+	switch folders, err := f.Bool("ExcludeFolders"); {
+	case err != nil:
+		return err
+	case f.Has("ExcludedPrefixes"):
+		return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's ExcludedPrefixes (mc --excluded-prefixes). Enable versioning "+
+			`for the whole bucket, and expire the old versions with "mc ilm rule add --prefix PREFIX --noncurrent-expire-days 1 --expire-delete-marker".`)
+	case folders:
+		return kind.New(kind.NotImplemented, "Holdfast does not implement MinIO's ExcludeFolders (mc --exclude-folders). Enable versioning "+
+			`for the whole bucket, and expire the old versions of empty objects with "mc ilm rule add --size-lt 1 --noncurrent-expire-days 1".`)
+	}
+	return nil
 }
 
 const mfaDisabled = "Disabled"
