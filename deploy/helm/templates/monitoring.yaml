@@ -25,10 +25,12 @@ spec:
       {{- if $m.serviceMonitor.tlsConfig }}
       tlsConfig: {{- toYaml $m.serviceMonitor.tlsConfig | nindent 8 }}
       {{- else if include "holdfast.tlsSecret" . }}
+      {{- /* ca.crt is optional, and ACME issuers omit it. Without it, trust the certificate chain itself. */}}
+      {{- $stored := lookup "v1" "Secret" .Release.Namespace (include "holdfast.tlsSecret" .) }}
       tlsConfig:
         serverName: {{ include "holdfast.dnsNames" . | fromJsonArray | first | trimPrefix "*." | quote }}
         ca:
-          secret: {name: {{ include "holdfast.tlsSecret" . }}, key: ca.crt}
+          secret: {name: {{ include "holdfast.tlsSecret" . }}, key: {{ if dig "data" "ca.crt" "" $stored }}ca.crt{{ else }}tls.crt{{ end }}}
       {{- else }}
       tlsConfig:
         serverName: {{ include "holdfast.serviceNames" . | fromJsonArray | first | quote }}
