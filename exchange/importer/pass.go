@@ -37,7 +37,12 @@ func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report f
 		}
 		return local, err
 	}
-	err := c.from.walkKeys(ctx, c.bucket, p.After, func(h keyHistory) error {
+	walk := func(ctx context.Context, after string, fn func(keyHistory) error) error {
+		return c.from.walkKeys(ctx, c.bucket, after, fn)
+	}
+	ends := *lister
+	nextEnd := func(ctx context.Context) string { return ends.nextRangeEnd(ctx, rangeVersions) }
+	err := walkAhead(ctx, walk, p.After, nextEnd, func(h keyHistory) error {
 		local, err := advanceTo(h.key)
 		if err != nil {
 			return err
