@@ -132,6 +132,9 @@ func printImport(w *display.Screen, st *importer.Status, estimator *display.Rate
 			}
 		}
 	}
+	if st.SwitchMs > 0 {
+		fmt.Fprintf(w, "\nThe switch refuses writes for about %s, or longer with --compare.", display.Duration(max(time.Second, time.Duration(st.SwitchMs)*time.Millisecond)))
+	}
 	fmt.Fprint(w, "\n\n")
 	t.Print(w)
 	for i := range st.BucketStates {

@@ -12,11 +12,14 @@ import (
 // keys divide the source into ranges that can be listed concurrently.
 
 const (
-	// rangeVersions is the number of versions per range. Each range lists up to a page more.
-	rangeVersions = 10 * object.MaxListKeys
+	// maxRangeVersions is the number of versions per range. Each range lists up to a page more.
+	maxRangeVersions = 10 * object.MaxListKeys
 	// rangesAhead is the number of ranges that wait for their turn, each with its keys in memory.
 	rangesAhead = 7
 )
+
+// rangeVersions is maxRangeVersions, except in tests.
+var rangeVersions = maxRangeVersions
 
 // A walkFunc calls fn in key order for each key that sorts after startAfter.
 type walkFunc func(ctx context.Context, startAfter string, fn func(keyHistory) error) error
@@ -65,7 +68,7 @@ func walkAhead(ctx context.Context, walk walkFunc, startAfter string, nextEnd fu
 		for after, last := startAfter, false; !last && ctx.Err() == nil; {
 			from, end := after, nextEnd(ctx)
 			own, stop := context.WithCancel(ctx)
-			r := &keyRange{end: end, keys: make(chan keyHistory, rangeVersions), extend: make(chan string, 1), cancel: stop}
+			r := &keyRange{end: end, keys: make(chan keyHistory, maxRangeVersions), extend: make(chan string, 1), cancel: stop}
 			listings.Go(func() { r.list(own, walk, from, end) })
 			select {
 			case ranges <- r:

@@ -12,6 +12,9 @@ import (
 	"pgregory.net/rapid"
 )
 
+// All tests of this package list their small buckets in several ranges.
+func init() { rangeVersions = 7 }
+
 // walkAll returns the keys that walkAhead reports with the given range ends.
 func walkAll(walk walkFunc, ends []string) (keys []string, err error) {
 	nextEnd := func(context.Context) (end string) {

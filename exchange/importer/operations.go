@@ -435,6 +435,23 @@ func (i *Importer) loadBucketStates(ctx context.Context, source string) (map[str
 type Status struct {
 	Job
 	BucketStates []BucketState `json:"moved"`
+	// SwitchMs estimates how long a switch would refuse writes. It is 0 until every bucket has had a
+	// second pass, and after the switch.
+	SwitchMs int64 `json:"switch_ms,omitempty"`
+}
+
+// estimateSwitch returns the value of SwitchMs. The final pass handles one bucket at a time.
+func (s *Status) estimateSwitch() (ms int64) {
+	if s.State == Switched || len(s.BucketStates) < len(s.Buckets) {
+		return 0
+	}
+	for i := range s.BucketStates {
+		if s.BucketStates[i].RepeatMs == 0 {
+			return 0
+		}
+		ms += s.BucketStates[i].RepeatMs
+	}
+	return ms
 }
 
 // Status returns the status of the import from the named source, or of all imports if the name is
@@ -459,6 +476,7 @@ func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) 
 				s.BucketStates = append(s.BucketStates, *m)
 			}
 		}
+		s.SwitchMs = s.estimateSwitch()
 		out = append(out, s)
 	}
 	if source != "" && len(out) == 0 {

@@ -201,7 +201,8 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 	if err != nil {
 		return err
 	}
-	before := state.Current
+	before, began := state.Current, time.Now()
+	isRepeat := state.Last != nil && before.After == "" && !before.FullVerify
 	defer jobs.SetProgress(ctx, 0, 0)
 	err = c.runPass(ctx, &state.Current, job.Parallel, func(p Pass) {
 		state.Current = p
@@ -219,6 +220,9 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 	}
 	state.Current.Ended = time.Now().UTC()
 	state.Last = new(state.Current)
+	if isRepeat {
+		state.RepeatMs = max(1, time.Since(began).Milliseconds())
+	}
 	if state.Last.FullVerify {
 		if state.DifferingSettings, err = r.diffSettings(ctx, state.Bucket, job.State == Switched); err != nil {
 			return err

@@ -76,6 +76,8 @@ type BucketState struct {
 	// Total is the size of the source bucket when the import started. It is incomplete if counting
 	// the objects timed out.
 	Total *PlannedBucket `json:"total,omitempty"`
+	// RepeatMs is the duration of the last uninterrupted pass that only had to copy changes.
+	RepeatMs int64 `json:"repeat_ms,omitempty"`
 }
 
 // Pass holds the progress of one scan of a bucket.

@@ -73,6 +73,7 @@ func TestImportWithConcurrentWrites(t *testing.T) {
 	_, err := i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
 	waitForStatus(t, i, "a pass", func(s *importer.Status) bool { return len(s.BucketStates) == 4 && hasCompletedPasses(1)(s) })
+	waitForStatus(t, i, "an estimate of the switch", func(s *importer.Status) bool { return s.SwitchMs > 0 })
 	writing.Lock()
 	at = to // writes are rejected until the switch
 	writing.Unlock()
