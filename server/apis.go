@@ -91,7 +91,7 @@ const maxBootstrapWait = 10 * time.Second
 
 // newBootstrap creates the component that applies the --bootstrap file. It first creates the
 // --buckets and the targets, so it must be called before the server accepts requests.
-func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
+func (s *server) newBootstrap(ctx context.Context, engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
 	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region),
 		Users: accessStore, Quotas: engine, Explain: ExplainPermissionError, Logger: s.cfg.Logger}
 	a.Metadata, a.Node = s.core.meta, standaloneNodeID(s.core.storage.cluster)
@@ -100,7 +100,7 @@ func (s *server) newBootstrap(engine *object.Engine, api *s3.Server, accessStore
 	}
 	a.Targets = bootstrapTargets{s.core.storage.events.Load().targets}
 	s.bootstrap.Store(a)
-	ctx, cancel := context.WithTimeout(context.Background(), maxBootstrapWait)
+	ctx, cancel := context.WithTimeout(ctx, maxBootstrapWait)
 	defer cancel()
 	a.ApplyAtStartup(ctx)
 	return a

@@ -15,6 +15,7 @@ import (
 	"holdfast/api/iam"
 	"holdfast/api/permissions"
 	"holdfast/api/s3"
+	"holdfast/bucket/cors"
 	"holdfast/cluster"
 	"holdfast/cluster/datacount"
 	"holdfast/cluster/diagnostics"
@@ -107,6 +108,9 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	cfg.Logger = recentLog.Tee(cfg.Logger)
 	if cfg.Domains, err = s3.ParseDomains(cfg.Domains); err != nil {
 		return fmt.Errorf("--domain: %w", err)
+	}
+	if _, err := cors.ParseOrigins(cfg.CORSOrigins); err != nil { // before the drives are formatted
+		return fmt.Errorf("--cors-origin: %w", err)
 	}
 	tuneMemory(ctx, cfg.MemoryLimit, cfg.fitToMemoryLimit(sysinfo.MemoryLimit(os.DirFS("/"))))
 	if err := throttleMonitorThread(); err != nil {
@@ -415,7 +419,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 		loops = append(loops, runJobs, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
-		loops = append(loops, s.newBootstrap(engine, api, accessStore).Run)
+		loops = append(loops, s.newBootstrap(ctx, engine, api, accessStore).Run)
 	}
 	s.onShutdown(stageJobs, startBackground(loops...))
 	operators, err := admin.New(admin.Config{

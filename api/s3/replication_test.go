@@ -1,8 +1,10 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -14,8 +16,8 @@ import (
 type fakeReplicas struct{ begun, released []string }
 
 func (*fakeReplicas) Find(_ context.Context, name string) (string, error) {
-	if name == "" || name == "dr" {
-		return "dr", nil
+	if name == "" || strings.HasPrefix(name, "dr") {
+		return cmp.Or(name, "dr"), nil
 	}
 	return "", nil
 }
@@ -44,6 +46,23 @@ func (f *fakeReplicas) Release(_ context.Context, name string) error {
 func replicationRule(status, arn string) string {
 	return "<ReplicationConfiguration><Role>arn:aws:iam::1:role/r</Role><Rule><Priority>1</Priority><Filter><Prefix>a</Prefix></Filter><Status>" + status +
 		"</Status><DeleteMarkerReplication><Status>Enabled</Status></DeleteMarkerReplication><Destination><Bucket>" + arn + "</Bucket></Destination></Rule></ReplicationConfiguration>"
+}
+
+// Without the check, every deletion in the bucket would fail.
+func TestReplicationTargetsMustFitBesideEventTargets(t *testing.T) {
+	b := newTestServer(t, func(c *Config) { c.Replicas, c.Targets = &fakeReplicas{}, &fakeTargets{} }).createDocsBucket()
+	b.wantStatus(200, b.do("PUT", "/docs?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>"))
+	b.wantStatus(200, b.do("PUT", "/docs?notification", mcRules("s3:ObjectRemoved:*", "minio1", "minio2", "minio3")))
+	const end = "</ReplicationConfiguration>"
+	doc := replicationRule("Enabled", "arn:aws:s3::dr1:other")
+	rule := doc[strings.Index(doc, "<Rule>") : len(doc)-len(end)]
+	for n, want := range []int{200, 400} {
+		number := strconv.Itoa(n + 2)
+		doc = strings.TrimSuffix(doc, end) + strings.NewReplacer(">1<", ">"+number+"<", "dr1", "dr"+number).Replace(rule) + end
+		if r := b.wantStatus(want, b.do("PUT", "/docs?replication", doc)); want == 400 && !strings.Contains(r.message(), "no room for 3") {
+			t.Error(r.message())
+		}
+	}
 }
 
 // A rule with an unknown target is rejected unless it is disabled.

@@ -108,7 +108,7 @@ func (s *Service) testTargets(ctx context.Context, r *Request, config *notificat
 	tested, failures := map[string]bool{}, []string(nil)
 	for i := range config.Rules {
 		rule := &config.Rules[i]
-		if region := rule.Region(); region != "" && region != r.Bucket.Region && !destinations[i].MinIO {
+		if region := rule.Region(); region != r.Bucket.Region && !s.acceptsRegion(region) && !destinations[i].MinIO {
 			return kind.WithDetails(kind.New(kind.InvalidArgument, "A specified destination is in a different region than the bucket. You must use a destination that resides in the same region as the bucket."),
 				"ArgumentName", "Region", "ArgumentValue", region)
 		}

@@ -40,6 +40,7 @@ func (s *Service) onPutReplication(ctx context.Context, r *Request, value xmlio.
 	}
 	change.IfRevision = r.Bucket.Revision // fail if versioning changes concurrently
 	config, used, existing, encrypted := value.(*replication.Config), false, false, false
+	stores := map[string]bool{}
 	for i := range config.Rules {
 		if !config.Rules[i].Enabled {
 			continue
@@ -61,11 +62,17 @@ func (s *Service) onPutReplication(ctx context.Context, r *Request, value xmlio.
 		case name == "":
 			change.Documents[object.DocumentReplicaStore] = []byte(found)
 		}
+		stores[found] = true
 		if err := s.authorizeTarget(ctx, r, s.cfg.Replicas.Permit, found, config.Rules[i].Destination.BucketName()); err != nil {
 			return err
 		}
 		if err := s.authorizeReplicationRule(ctx, r, &config.Rules[i]); err != nil {
 			return err
+		}
+	}
+	if events := s.Rules(r.Bucket).Events; events != nil {
+		if err := events.CheckFanOut(len(stores)); err != nil {
+			return s3err.BadRequest("The bucket's notification rules leave no room for %d replication targets. %s", len(stores), err)
 		}
 	}
 	if err := recordAuthor(r, change); err != nil {
