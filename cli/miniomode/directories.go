@@ -1,17 +1,29 @@
 package miniomode
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
+	"iter"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"holdfast/api/s3/params"
 	"holdfast/cli/cmdline"
+	"holdfast/internal/wait"
 	"holdfast/node/drive"
+)
+
+const (
+	// watchPeriod is the time after the start during which init containers are expected to run. The
+	// limit keeps an idle server from polling its drive forever.
+	watchPeriod = 5 * time.Minute
+	// watchInterval is short, because an application starts as soon as its init container has exited.
+	watchInterval = 100 * time.Millisecond
 )
 
 // pendingDir returns the directory that holds a drive's bucket directories until the buckets exist.
@@ -50,6 +62,25 @@ func ForgetBucketDirectories(drives []string) error {
 		errs.Add(os.RemoveAll(pendingDir(dir)))
 	}
 	return errs.Join()
+}
+
+// WatchBucketDirectories yields the name of each empty directory that appears on a server's only
+// drive within watchPeriod. Init containers that share the volume create buckets in this way. The
+// directories stay in place until TakeBucketDirectories runs at the next start.
+func WatchBucketDirectories(ctx context.Context, drives, inUse []string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		ctx, cancel := context.WithTimeout(ctx, watchPeriod)
+		defer cancel()
+		seen := map[string]bool{}
+		for len(drives) == 1 && wait.Sleep(ctx, watchInterval) == nil {
+			for _, name := range findBucketDirectories(drives[0], inUse) {
+				if !seen[name] && !yield(name) {
+					return
+				}
+				seen[name] = true
+			}
+		}
+	}
 }
 
 // mayHaveBuckets reports whether the drives are worth listing. An existing server with several

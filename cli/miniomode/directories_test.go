@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // newDrive returns a directory with the given entries. Names that end with a slash are directories.
@@ -60,4 +62,21 @@ func TestBucketDirectoriesSurviveFailedStart(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestWatchYieldsEachNewDirectoryOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := newDrive(t, "drive.json", "shards/", "certs/", "first/")
+		var names []string
+		start := time.Now()
+		for name := range WatchBucketDirectories(t.Context(), []string{dir}, []string{filepath.Join(dir, "certs")}) {
+			names = append(names, name)
+			if err := os.MkdirAll(filepath.Join(dir, "second"), 0o700); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if got := strings.Join(names, " "); got != "first second" || time.Since(start) != watchPeriod {
+			t.Errorf("got %q after %v, want first and second after %v", got, time.Since(start), watchPeriod)
+		}
+	})
 }

@@ -2,8 +2,10 @@ package servercmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"net"
 	"os"
 	"os/signal"
@@ -139,7 +141,11 @@ func (f *serverFlags) serve(cmd *cobra.Command, args []string) error {
 // addBucketDirectories makes the server create a bucket for each empty directory on its drives. The
 // returned function must be called when the server is ready.
 func addBucketDirectories(cfg *server.Config) (func(server.Ready) error, error) {
-	buckets, err := miniomode.TakeBucketDirectories(cfg.Data, slices.Concat(cfg.Data, cfg.Metadata, []string{cfg.CertsDir, cfg.Audit.Dir}))
+	inUse := slices.Concat(cfg.Data, cfg.Metadata, []string{cfg.CertsDir, cfg.Audit.Dir})
+	cfg.Bootstrap.LateBuckets = func(ctx context.Context) iter.Seq[string] {
+		return miniomode.WatchBucketDirectories(ctx, cfg.Data, inUse)
+	}
+	buckets, err := miniomode.TakeBucketDirectories(cfg.Data, inUse)
 	cfg.Bootstrap.Buckets = append(cfg.Bootstrap.Buckets, buckets...)
 	return func(server.Ready) error {
 		if len(buckets) == 0 {

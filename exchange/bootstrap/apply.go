@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"maps"
 	"net/http"
@@ -70,10 +71,15 @@ type Source struct {
 	BucketPolicies map[string]string
 	// Targets lists event targets to create or update.
 	Targets []Target
+	// LateBuckets, if not nil, yields further buckets with default settings while the server runs. The
+	// sequence must end when ctx is done.
+	LateBuckets func(ctx context.Context) iter.Seq[string]
 }
 
 // IsZero reports whether the source specifies no file, buckets or targets.
-func (s Source) IsZero() bool { return s.Path == "" && len(s.Buckets)+len(s.Targets) == 0 }
+func (s Source) IsZero() bool {
+	return s.Path == "" && len(s.Buckets)+len(s.Targets) == 0 && s.LateBuckets == nil
+}
 
 // Applier applies a Source to the cluster.
 type Applier struct {
@@ -107,6 +113,11 @@ type Applier struct {
 // the bootstrap file without a restart. Because the file may be read while it is only partially
 // saved, Run does not finish until two consecutive reads return the same contents.
 func (a *Applier) Run(ctx context.Context) {
+	if a.Source.LateBuckets != nil {
+		var late sync.WaitGroup
+		defer late.Wait()
+		late.Go(func() { a.createLateBuckets(ctx) })
+	}
 	for last := (*File)(nil); ; last = a.file {
 		if a.Apply(ctx) && last != nil && last.text == a.file.text && (a.Source.Path == "" || strings.TrimSpace(a.file.text) != "") {
 			return
@@ -114,6 +125,15 @@ func (a *Applier) Run(ctx context.Context) {
 		if wait.Sleep(ctx, retryInterval) != nil {
 			return
 		}
+	}
+}
+
+// createLateBuckets creates the buckets from Source.LateBuckets. Each gets a separate Applier, because
+// Run uses a concurrently.
+func (a *Applier) createLateBuckets(ctx context.Context) {
+	for name := range a.Source.LateBuckets(ctx) {
+		single := Applier{Source: Source{Buckets: []string{name}}, S3: a.S3, Users: a.Users, Logger: a.Logger}
+		single.ApplyAtStartup(ctx)
 	}
 }
 

@@ -3,6 +3,7 @@ package bootstrap_test
 import (
 	"context"
 	"fmt"
+	"iter"
 	"log/slog"
 	"net/http"
 	"os"
@@ -146,4 +147,19 @@ func TestUnreadableTargetFileAffectsOnlyItsTarget(t *testing.T) {
 	if text := fmt.Sprintf("%+v %#v", a.Source, a.Source); strings.Contains(text, "secret") {
 		t.Error("a formatted Source contains the token")
 	}
+}
+
+func TestLateBucketsAreCreatedOnceAvailable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &fakeS3{names: []string{"existing"}}
+		s.unavailable.Store(true)
+		late := func(context.Context) iter.Seq[string] { return slices.Values([]string{"late", "existing"}) }
+		ended := startApplier(t, bootstrap.Source{LateBuckets: late}, s)
+		time.Sleep(time.Minute)
+		s.unavailable.Store(false)
+		<-ended
+		if want := []string{"existing", "late"}; !slices.Equal(s.names, want) {
+			t.Errorf("got the buckets %q, want %q", s.names, want)
+		}
+	})
 }
