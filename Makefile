@@ -25,7 +25,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -216,6 +216,10 @@ compose:
 # Builds both targets of the Dockerfile, and starts typical MinIO setups with the minio target.
 minio-image:
 	scripts/able docker scripts/minio/image
+
+# Compares MinIO mode with a real MinIO. No tier includes it, because minio and mc must be on PATH.
+minio-diff:
+	scripts/minio/diff.py
 
 # Builds archives, packages, SBOMs and checksums in ./dist. For one platform: make dist
 # ONLY=linux/amd64
