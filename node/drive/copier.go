@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"holdfast/internal/buffer"
@@ -18,7 +19,7 @@ const maxInflightCopyBytes = 4 << 20
 type segmentCopier struct {
 	d             *Drive
 	ctx           context.Context
-	keepDeletions bool
+	needsDeletion func(index.Deletion) bool
 
 	mu          sync.Mutex
 	hasCapacity sync.Cond
@@ -54,7 +55,8 @@ func (c *segmentCopier) copyIfLive(pos log.Pos, recordKind uint8, payload []byte
 }
 
 func (c *segmentCopier) copyDeletions(deletions []index.Deletion) error {
-	if !c.keepDeletions {
+	deletions = slices.DeleteFunc(deletions, func(d index.Deletion) bool { return !c.needsDeletion(d) })
+	if len(deletions) == 0 {
 		return nil
 	}
 	return c.append(kindDelete, encodeDeletions(deletions), func(o *index.Op) { o.Kind, o.Deleted = index.Delete, deletions }, func() {})

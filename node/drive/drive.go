@@ -78,8 +78,10 @@ type Config struct {
 	// shard log. The default is 256 KiB, or 1 MiB on a hard disk.
 	BlobBytes int64
 	// SegmentBytes is the size of a log segment. The default is 64 MiB for the shard log and 16 MiB
-	// for the Raft log.
+	// for the Raft log. The minimum is 4 KiB.
 	SegmentBytes int64
+	// RaftSegmentBytes, if set, replaces SegmentBytes for the Raft log.
+	RaftSegmentBytes int64
 	// MemTableBytes is the minimum size of Badger's memtables. A memtable is only flushed once it
 	// is full. The default is 16 MiB.
 	MemTableBytes int64
@@ -209,6 +211,7 @@ type Drive struct {
 	lastShutdown    shutdownMarker // marker left by the previous shutdown
 	summary         []byte         // Raft log summary to save for the next Open
 	raftCorrupt     atomic.Bool
+	raftCheckFrom   atomic.Uint64 // segment at which checkRaftLog continues
 	closing         chan struct{} // semaphore held during Close, and permanently once it has finished
 	closeResult     chan error    // result of a close attempt, which may outlive the Close call
 	closeErr        error
@@ -371,9 +374,7 @@ func (d *Drive) OpenRaftLog(replay func(pos log.Pos, kind uint8, payload []byte)
 func (d *Drive) raftConfig() log.Config {
 	cfg := d.logConfig(raftName)
 	cfg.Contiguous = true // several records can be in flight, and each one depends on the previous one
-	if cfg.Spares = raftSpares; cfg.SegmentBytes == 0 {
-		cfg.SegmentBytes = raftSegmentBytes
-	}
+	cfg.Spares, cfg.SegmentBytes = raftSpares, cmp.Or(d.cfg.RaftSegmentBytes, d.cfg.SegmentBytes, raftSegmentBytes)
 	return cfg
 }
 

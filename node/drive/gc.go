@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -38,23 +37,26 @@ const (
 type collector struct {
 	d            *Drive
 	flushTracker flushTracker
-	damaged      map[uint64]damagedSegment
+	held         map[uint64]heldSegment
+	nextSegment  uint64 // the first segment that updateCollectable has not examined
 	wakeup       chan struct{}
 	written      atomic.Int64 // record bytes applied to the index since Open
 	cancel       context.CancelFunc
 	running      sync.WaitGroup
 }
 
-// damagedSegment describes a segment that could not be emptied.
-type damagedSegment struct {
-	liveBytes int64
-	triedAt   time.Time
+// heldSegment describes a segment that must not be collected for now, because it has unread ranges
+// or could not be emptied.
+type heldSegment struct {
+	bytes      int64
+	shardBytes int64     // size of the live shards that the last attempt left
+	triedAt    time.Time // zero if there was no attempt
 }
 
 // init initializes the collector. It must be called before wake.
 func (c *collector) init(d *Drive) {
 	c.d = d
-	c.damaged = make(map[uint64]damagedSegment)
+	c.held = make(map[uint64]heldSegment)
 	c.wakeup = make(chan struct{}, 1)
 }
 
@@ -83,10 +85,10 @@ func (c *collector) run(ctx context.Context) {
 			return
 		case <-c.wakeup:
 		}
-		if err := c.d.limitReplaySize(); err != nil {
-			c.d.log.Warn("cannot flush the shard index", "error", c.d.classifyError(err))
-		}
 		for ctx.Err() == nil {
+			if err := c.d.limitReplaySize(); err != nil {
+				c.d.log.Warn("cannot flush the shard index", "error", c.d.classifyError(err))
+			}
 			again, err := c.d.collectOnce(ctx)
 			if err != nil && ctx.Err() == nil {
 				c.d.log.Warn("cannot garbage-collect the shard log", "error", c.d.classifyError(err))
@@ -103,9 +105,7 @@ func (d *Drive) collectOnce(ctx context.Context) (bool, error) {
 	if err := d.Failed(); err != nil {
 		return false, err
 	}
-	if err := d.index.Flush(); err != nil {
-		return false, err
-	}
+	d.updateCollectable()
 	s, ok := d.pickGCCandidate()
 	if !ok {
 		return false, nil
@@ -113,79 +113,88 @@ func (d *Drive) collectOnce(ctx context.Context) (bool, error) {
 	return true, d.collectSegment(ctx, s)
 }
 
-// gcCandidate is a sealed segment with the statistics needed to estimate the cost of collecting it.
-type gcCandidate struct {
-	log.SegmentInfo
-	stats         index.SegmentStats
-	keepDeletions bool
-}
-
-// liveBytes returns the number of bytes that collecting the segment would rewrite.
-func (c gcCandidate) liveBytes() int64 {
-	if c.keepDeletions {
-		return c.stats.Shards + c.stats.Deletions
+// updateCollectable passes the segments that have become collectable to the index. A segment is
+// collectable once the index has applied a record of a later segment. Before that, its statistics
+// may lack live records.
+func (d *Drive) updateCollectable() {
+	c := &d.gc
+	for applied := d.index.Applied(); c.nextSegment < applied.Segment; {
+		s, ok := d.shard.SegmentFrom(c.nextSegment)
+		if !ok || !s.Sealed || s.ID >= applied.Segment {
+			break
+		}
+		c.nextSegment = s.ID + 1
+		if size := max(1, s.Bytes); d.unread.inSegment(s.ID) {
+			c.held[s.ID] = heldSegment{bytes: size}
+		} else {
+			d.index.SetCollectable(s.ID, size)
+		}
 	}
-	return c.stats.Shards
+	for id, h := range c.held {
+		if !d.unread.inSegment(id) && (d.index.Segment(id).Shards != h.shardBytes || time.Since(h.triedAt) >= damagedRetryInterval) {
+			delete(c.held, id)
+			d.index.SetCollectable(id, h.bytes)
+		}
+	}
 }
 
-// pickGCCandidate returns the eligible sealed segment with the fewest live bytes. A segment is
-// eligible if it is mostly garbage, or if it prevents deletion records from being dropped.
-func (d *Drive) pickGCCandidate() (best gcCandidate, ok bool) {
+// gcCandidate is a segment that has been selected for garbage collection.
+type gcCandidate struct {
+	index.Segment
+	// A deletion must be kept as long as the deleted shard could reappear. The shard can reappear if
+	// one of its records is in another segment, or if a replay after a crash would start before the
+	// deletion. Neither is possible for a deletion that was first written before the segment
+	// obsoleteBefore.
+	obsoleteBefore uint64
+}
+
+// needsDeletion reports whether a deletion in the segment must be copied.
+func (c gcCandidate) needsDeletion(d index.Deletion) bool {
+	if d.IsForStaleCopy() { // the copy can be in any segment up to this one
+		return c.ID >= c.obsoleteBefore
+	}
+	return d.At.Segment >= c.obsoleteBefore
+}
+
+// pickGCCandidate returns the segment to collect next. A segment is eligible if enough of it is
+// garbage, or if it prevents deletion records from being dropped.
+func (d *Drive) pickGCCandidate() (gcCandidate, bool) {
 	limit := int64(maxLivePercent)
 	if d.space.usage().Free < lowSpaceFactor*d.space.reserve {
 		limit = maxLivePercentLowSpace
 	}
-	unread := make(map[uint64]bool)
-	for _, r := range d.unread.all() {
-		unread[r.From.Segment] = true
-	}
-	stats := d.index.SegmentStats()
-	flushedPos := d.gc.flushTracker.flushedPos(d)
-	// Segments with unread ranges must stay, possibly forever. They must not keep all later deletion
-	// records alive, so an index rebuild may bring their deleted shards back as orphans.
-	segments := slices.DeleteFunc(d.shard.Segments(), func(s log.SegmentInfo) bool { return unread[s.ID] })
-	deletions := excessDeletionBytes(segments, stats)
-	for i, s := range segments {
-		c := gcCandidate{SegmentInfo: s, stats: stats[s.ID]}
-		// A deletion record must be kept as long as the deleted shard could reappear. The shard can
-		// reappear if its record is in an older segment, or if a replay after a crash would start
-		// before the deletion record.
-		c.keepDeletions = i > 0 || flushedPos.Segment <= s.ID
+	flushed, oldest := d.gc.flushTracker.flushedPos(d).Segment, d.index.Segment(d.oldestSegment())
+	s, ok := d.index.EmptiestSegment()
+	ok = ok && s.LiveBytes()*100 <= s.Bytes*limit
+	if oldest.Bytes > 0 && oldest.ID < flushed { // its deletion records are garbage too
+		emptiest := oldest.Shards*100 <= oldest.Bytes*limit && (!ok || oldest.Shards*s.Bytes <= s.LiveBytes()*oldest.Bytes)
 		// A single long-lived shard in the oldest segment could prevent any deletion record from
 		// being dropped. If the deletion records take up too much space, collect that segment no
 		// matter how much of it is live.
-		forced := !c.keepDeletions && deletions > s.Bytes
-		if !s.Sealed || !forced && c.liveBytes()*100 > s.Bytes*limit {
-			continue
-		}
-		if last, tried := d.gc.damaged[s.ID]; tried && last.liveBytes == c.stats.Shards && time.Since(last.triedAt) < damagedRetryInterval {
-			continue
-		}
-		if !ok || c.liveBytes() < best.liveBytes() {
-			best, ok = c, true
+		all := d.index.Totals()
+		forced := !ok && all.Deletions > oldest.Bytes && all.Deletions*100 > all.Bytes*maxDeletionPercent
+		if emptiest || forced {
+			return gcCandidate{oldest, oldest.ID + 1}, true
 		}
 	}
-	return best, ok
+	return gcCandidate{s, min(oldest.ID, flushed)}, ok
 }
 
-// excessDeletionBytes returns the total size of the deletion records if they occupy more than
-// maxDeletionPercent of the log. Otherwise it returns 0.
-func excessDeletionBytes(segments []log.SegmentInfo, stats map[uint64]index.SegmentStats) int64 {
-	var all, deletions int64
-	for _, s := range segments {
-		all += s.Bytes
-		deletions += stats[s.ID].Deletions
+// oldestSegment returns the number of the oldest segment without unread ranges, or 0. Segments with
+// unread ranges must stay, possibly forever. They must not keep all later deletion records alive,
+// so an index rebuild may bring their deleted shards back as orphans.
+func (d *Drive) oldestSegment() uint64 {
+	s, ok := d.shard.SegmentFrom(0)
+	for ok && d.unread.inSegment(s.ID) {
+		s, ok = d.shard.SegmentFrom(s.ID + 1)
 	}
-	if deletions*100 <= all*maxDeletionPercent {
-		return 0
-	}
-	return deletions
+	return s.ID
 }
 
 // collectSegment copies the live records of a segment to the end of the log and removes the
 // segment.
 func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
-	m := segmentCopier{d: d, ctx: ctx, keepDeletions: c.keepDeletions}
+	m := segmentCopier{d: d, ctx: ctx, needsDeletion: c.needsDeletion}
 	m.hasCapacity.L = &m.mu
 	err := d.shard.ScanRange(log.Pos{Segment: c.ID}, math.MaxInt64, nil, d.skipBadSector, m.copyIfLive)
 	if werr := m.wait(); err == nil || errors.Is(err, log.ErrNoSegment) {
@@ -198,16 +207,16 @@ func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 	if err := d.index.Flush(); err != nil {
 		return err
 	}
-	if left := d.index.SegmentStats()[c.ID].Shards; left > 0 {
-		d.gc.damaged[c.ID] = damagedSegment{left, time.Now()}
+	if left := d.index.Segment(c.ID).Shards; left > 0 {
+		d.gc.held[c.ID] = heldSegment{c.Bytes, left, time.Now()}
+		d.index.SetCollectable(c.ID, 0)
 		d.log.Warn("skipping garbage collection of a segment that contains corrupt or unreadable records", "segment", c.ID, "bytes", left)
 		return nil
 	}
 	if err := d.shard.Remove(c.ID); err != nil {
 		return err
 	}
-	delete(d.gc.damaged, c.ID)
-	d.index.PruneSegmentStats(func(segment uint64) bool { return segment != c.ID })
-	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.liveBytes())
+	d.index.DropSegment(c.ID)
+	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.Shards)
 	return nil
 }

@@ -34,6 +34,7 @@ func openGCDrive(t testing.TB) *Drive {
 func collectAll(t testing.TB, d *Drive) {
 	t.Helper()
 	for {
+		check(t, d.index.Flush())
 		again, err := d.collectOnce(context.Background())
 		if err != nil {
 			t.Fatal(err)
@@ -148,8 +149,8 @@ func TestLongLivedShardDoesNotPinDeletions(t *testing.T) {
 	d.gc.stop()
 	collectAll(t, d)
 	kept := int64(0)
-	for _, f := range d.index.SegmentStats() {
-		kept += f.Deletions
+	for _, s := range d.shard.Segments() {
+		kept += d.index.Segment(s.ID).Deletions
 	}
 	if all := int64(rounds * maxDeletions * deletionLen); kept > all/4 {
 		t.Errorf("of %d bytes of deletions %d are kept, for %d shards of 8 KB", all, kept, len(stay))

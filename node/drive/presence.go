@@ -16,6 +16,10 @@ import (
 // presenceCheckInterval is how often a drive checks that its directory is still in place.
 const presenceCheckInterval = 2 * time.Second
 
+// presenceCheckSegments is the number of Raft log files that one check covers. The next check
+// continues after them.
+const presenceCheckSegments = 64
+
 // dirIdentity identifies the directory of an open drive. It is used to detect that the directory
 // has been deleted, replaced or unmounted. Open files remain writable in those cases, so the drive
 // would otherwise accept shards that are gone after a restart.
@@ -80,7 +84,9 @@ func (d *Drive) checkRaftLog() {
 	if l == nil {
 		return
 	}
-	if err := l.CheckFilesExist(); err != nil && d.raftCorrupt.CompareAndSwap(false, true) {
+	next, err := l.CheckFilesExist(d.raftCheckFrom.Load(), presenceCheckSegments)
+	d.raftCheckFrom.Store(next)
+	if err != nil && d.raftCorrupt.CompareAndSwap(false, true) {
 		d.reportSuspect(kind.Wrap(kind.Corrupt, err, "drive: raft log of %s", d.cfg.Path))
 	}
 }

@@ -41,7 +41,7 @@ func (i otherDeviceInfo) Sys() any {
 	return &stat
 }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)

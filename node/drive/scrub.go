@@ -77,7 +77,7 @@ func (d *Drive) ScrubStep(ctx context.Context, req node.ScrubRequest) (node.Scru
 	var digests []index.Digest
 	switch {
 	case want > pass.Number:
-		pass = index.Pass{Number: want, Completed: pass.Completed, Started: time.Now(), End: d.shardLogEnd()}
+		pass = index.Pass{Number: want, Completed: pass.Completed, Started: time.Now(), End: d.shard.End()}
 		s.cleanup = nil
 		// The pass does not cover newer shards, so they must not be written to a deleted file.
 		_ = d.shard.CheckSegmentExists(pass.End.Segment)
@@ -123,15 +123,6 @@ func (d *Drive) failUnlessFull(err error) error {
 	return d.indexError(err)
 }
 
-func (d *Drive) shardLogEnd() log.Pos {
-	segments := d.shard.Segments()
-	if len(segments) == 0 {
-		return log.Pos{}
-	}
-	last := segments[len(segments)-1]
-	return log.Pos{Segment: last.ID, Offset: last.Bytes}
-}
-
 func (d *Drive) passProgress(p index.Pass) float64 {
 	return min(1, float64(p.Shards)/float64(max(1, d.index.ShardCount())))
 }
@@ -169,14 +160,14 @@ func (v *stepVerifier) run(ctx context.Context, pace vfs.Pacer) error {
 }
 
 func (v *stepVerifier) scanLog(ctx context.Context, pace vfs.Pacer) error {
-	p, segments := v.pass, v.d.shard.Segments()
-	i := slices.IndexFunc(segments, func(s log.SegmentInfo) bool { return s.ID >= p.Next.Segment })
-	if i < 0 || segments[i].ID > p.End.Segment {
+	p := v.pass
+	segment, ok := v.d.shard.SegmentFrom(p.Next.Segment)
+	if !ok || segment.ID > p.End.Segment {
 		p.Next = p.End
 		return nil
 	}
-	if segments[i].ID > p.Next.Segment {
-		p.Next = log.Pos{Segment: segments[i].ID}
+	if segment.ID > p.Next.Segment {
+		p.Next = log.Pos{Segment: segment.ID}
 	}
 	if v.d.shard.CheckSegmentExists(p.Next.Segment) != nil {
 		p.Next = log.Pos{Segment: p.Next.Segment + 1}

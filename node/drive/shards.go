@@ -77,6 +77,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 		return err
 	}
 	d.dropMissingSegments()
+	d.updateCollectable()
 	d.blobs.SkipTo(d.index.NextBlob())
 	if d.clean && !d.fresh && !d.deferred.sweepPending.Load() {
 		return nil
@@ -151,11 +152,11 @@ func (d *Drive) deleteStaleCopy(deletion index.Deletion) {
 // dropMissingSegments drops the statistics of segments that no longer exist. Such segments were
 // either removed just before a crash or lost. If they held live shards, the loss is recorded.
 func (d *Drive) dropMissingSegments() {
-	exists := make(map[uint64]bool)
-	for _, s := range d.shard.Segments() {
-		exists[s.ID] = true
-	}
-	if lost := d.index.PruneSegmentStats(func(segment uint64) bool { return exists[segment] }); len(lost) > 0 {
+	lost := d.index.PruneSegmentStats(func(id uint64) bool {
+		s, ok := d.shard.SegmentFrom(id)
+		return ok && s.ID == id
+	})
+	if len(lost) > 0 {
 		d.recordShardLoss()
 		d.log.Error("shard log files are missing; affected shards will be rebuilt from other drives", "segments", lost)
 	}

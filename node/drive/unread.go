@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -31,7 +32,7 @@ const (
 // unreadRanges holds the in-memory state of the unread ranges.
 type unreadRanges struct {
 	mu     sync.Mutex
-	list   []index.UnreadRange // replaced, never modified
+	list   []index.UnreadRange // in log order; replaced, never modified
 	demand chan struct{}       // signaled when a requested shard is missing
 	// adoptMu is held while an unindexed shard is examined and then indexed or removed.
 	adoptMu sync.Mutex
@@ -41,6 +42,12 @@ func (u *unreadRanges) all() []index.UnreadRange {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	return u.list
+}
+
+// inSegment reports whether a segment has an unread range.
+func (u *unreadRanges) inSegment(id uint64) bool {
+	_, found := slices.BinarySearchFunc(u.all(), id, func(r index.UnreadRange, id uint64) int { return cmp.Compare(r.From.Segment, id) })
+	return found
 }
 
 func (d *Drive) loadUnreadRanges() error {

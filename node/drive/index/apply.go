@@ -199,7 +199,8 @@ func (idx *Index) apply(batch []Op) error {
 	defer txn.Discard()
 	c := &batchChanges{txn: txn, statsDeltas: make(map[uint64]SegmentStats)}
 	idx.mu.Lock()
-	c.state, c.removedSegments, idx.removedSegments = idx.state, idx.removedSegments, nil
+	n := min(len(idx.removedSegments), maxTxnRemovals)
+	c.state, c.removedSegments, idx.removedSegments = idx.state, idx.removedSegments[:n], idx.removedSegments[n:]
 	idx.mu.Unlock()
 	for i := range batch {
 		c.bytes += batch[i].Bytes
@@ -207,7 +208,9 @@ func (idx *Index) apply(batch []Op) error {
 			return err
 		}
 	}
-	c.state.applied = batch[len(batch)-1].Pos
+	last := batch[len(batch)-1].Pos
+	c.hasGarbage = c.hasGarbage || last.Segment != c.state.applied.Segment
+	c.state.applied = last
 	if err := idx.writeStats(c); err != nil {
 		return err
 	}
@@ -231,9 +234,7 @@ func (idx *Index) writeStats(c *batchChanges) error {
 		}
 	}
 	for segment, d := range c.statsDeltas {
-		idx.mu.RLock()
-		f := idx.stats[segment].add(d)
-		idx.mu.RUnlock()
+		f := idx.Segment(segment).add(d)
 		if err := c.txn.Set(statsKey(segment), f.encode()); err != nil {
 			return fmt.Errorf("index: write stats of segment %d: %w", segment, err)
 		}
@@ -250,7 +251,9 @@ func (idx *Index) finishBatch(batch []Op, c *batchChanges) {
 	idx.mu.Lock()
 	idx.state = c.state
 	for segment, d := range c.statsDeltas {
-		idx.stats[segment] = idx.stats[segment].add(d)
+		s := idx.segments.get(segment)
+		s.SegmentStats = s.add(d)
+		idx.segments.set(s)
 	}
 	for i := range batch {
 		op := &batch[i]
@@ -305,7 +308,7 @@ func (idx *Index) applyOp(c *batchChanges, op *Op) error {
 	}
 	if op.Kind == Copy && !idx.isValidCopy(e, old) {
 		if old == nil {
-			c.stale = append(c.stale, Deletion{e.Shard, log.Pos{Segment: e.Origin.Segment, Offset: e.Origin.Offset + 1}})
+			c.stale = append(c.stale, staleCopyDeletion(e))
 		}
 		return nil
 	}

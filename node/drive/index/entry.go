@@ -46,6 +46,16 @@ type Deletion struct {
 	At    log.Pos
 }
 
+// staleCopyDeletion returns the deletion that must follow a copy of a shard that was already
+// deleted. It applies to no later version of the shard.
+func staleCopyDeletion(e *Entry) Deletion {
+	return Deletion{e.Shard, log.Pos{Segment: e.Origin.Segment, Offset: e.Origin.Offset + 1}}
+}
+
+// IsForStaleCopy reports whether d was passed to Config.OnStaleCopy. For all other deletions, At is
+// the position of their first record, and records start at even offsets.
+func (d Deletion) IsForStaleCopy() bool { return d.At.Offset%2 == 1 }
+
 // entry returns the Entry that a Put or Copy creates.
 func (o *Op) entry() *Entry {
 	return &Entry{Spec: o.Shard.Spec, Blob: o.Shard.Blob, Location: o.Pos, Origin: o.Origin(), Bytes: uint32(o.Bytes)}

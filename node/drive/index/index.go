@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -27,6 +26,8 @@ const (
 	// maxTxnOps and maxTxnKeys limit the size of a transaction to well below Badger's maximum.
 	maxTxnOps  = 1024
 	maxTxnKeys = 4096
+	// maxTxnRemovals limits the number of removed segments whose stats one transaction deletes.
+	maxTxnRemovals = 64
 )
 
 // Config holds the database and callbacks of an Index.
@@ -36,7 +37,8 @@ type Config struct {
 	// FreeBlob removes the blob file of a removed entry. It is called before the
 	// transaction commits, so after a crash it may be called again for the same file.
 	FreeBlob func(e *Entry) error
-	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage.
+	// OnGarbage, if set, is called by the apply goroutine after log records have become garbage, and
+	// after the last record of a segment has been applied.
 	OnGarbage func()
 	// OnApplied, if set, is called on the apply goroutine with the total size of the records that
 	// were just applied.
@@ -59,7 +61,7 @@ type Index struct {
 	overlay         map[node.Shard]overlayEntry
 	cache           entryCache // consulted for shards that are not in the overlay
 	pending         []Op
-	stats           map[uint64]SegmentStats
+	segments        segmentTable
 	removedSegments []uint64 // segments whose stats must be deleted from Badger
 	state           state    // as last committed to Badger
 	busy            bool     // whether a batch is being applied
@@ -86,11 +88,11 @@ type overlayEntry struct {
 // after the position returned by Applied, and finally call Start.
 func Open(cfg Config) (*Index, error) {
 	x := &Index{
-		cfg:     cfg,
-		overlay: make(map[node.Shard]overlayEntry),
-		stats:   make(map[uint64]SegmentStats),
-		wakeup:  make(chan struct{}, 1),
-		done:    make(chan struct{}),
+		cfg:      cfg,
+		overlay:  make(map[node.Shard]overlayEntry),
+		segments: newSegmentTable(),
+		wakeup:   make(chan struct{}, 1),
+		done:     make(chan struct{}),
 	}
 	x.changed.L = &x.mu
 	txn := cfg.DB.Begin(false)
@@ -130,7 +132,7 @@ func (idx *Index) readStats(txn *kv.Txn) error {
 			if len(key) != statsKeyLen || err != nil {
 				return fmt.Errorf("%w: invalid segment stats", ErrFormat)
 			}
-			idx.stats[binary.BigEndian.Uint64(key[2:])] = f
+			idx.segments.set(Segment{ID: binary.BigEndian.Uint64(key[2:]), SegmentStats: f})
 			return nil
 		})
 		if err != nil {
@@ -159,36 +161,6 @@ func (idx *Index) NextBlob() uint64 {
 	idx.mu.RLock()
 	defer idx.mu.RUnlock()
 	return idx.state.nextBlob
-}
-
-// SegmentStats returns the total size of the live records in each segment. Segments without live
-// records may be omitted.
-func (idx *Index) SegmentStats() map[uint64]SegmentStats {
-	idx.mu.RLock()
-	defer idx.mu.RUnlock()
-	return maps.Clone(idx.stats)
-}
-
-// PruneSegmentStats drops the statistics of segments that no longer exist, as reported by the
-// exists callback. It returns the missing segments that still had live shards. Their statistics are
-// kept until the shards are rewritten or deleted, so that the loss is detected again after a
-// restart.
-func (idx *Index) PruneSegmentStats(exists func(segment uint64) bool) (lost []uint64) {
-	idx.mu.Lock()
-	defer idx.mu.Unlock()
-	for segment := range idx.stats {
-		if !exists(segment) {
-			if idx.stats[segment].Shards > 0 {
-				lost = append(lost, segment)
-				continue
-			}
-			delete(idx.stats, segment)
-			// The next transaction deletes the stored statistics. If there is no such transaction,
-			// leaving them is harmless.
-			idx.removedSegments = append(idx.removedSegments, segment)
-		}
-	}
-	return lost
 }
 
 // Start finishes the replay and starts the apply goroutine.

@@ -87,6 +87,14 @@ func openIndex(t testing.TB, db *kv.DB, ops ...Op) *fixture {
 	return f
 }
 
+func (f *fixture) allStats() map[uint64]SegmentStats {
+	all := map[uint64]SegmentStats{}
+	for id := range f.segments.byID {
+		all[id] = f.Segment(id).SegmentStats
+	}
+	return all
+}
+
 // wantLocation checks the position of a shard. A zero position means that it must not exist.
 func (f *fixture) wantLocation(t testing.TB, n byte, want log.Pos) {
 	t.Helper()
@@ -143,18 +151,18 @@ func TestSegmentStatsCountLiveBytes(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := "map[1:{0 0} 2:{0 80} 3:{400 0}]"
-	if got := fmt.Sprint(f.SegmentStats()); got != want {
+	if got := fmt.Sprint(f.allStats()); got != want {
 		t.Errorf("stats = %s, want %s", got, want)
 	}
 	f.Close()
 	f = openIndex(t, db)
-	if got := fmt.Sprint(f.SegmentStats()); got != want {
+	if got := fmt.Sprint(f.allStats()); got != want {
 		t.Errorf("stats after reopen = %s, want %s", got, want)
 	}
 	f.PruneSegmentStats(func(segment uint64) bool { return segment == 3 })
 	f.Submit(putOp(logPos(3, 500), 9, 0))
 	f.Close()
-	if got := fmt.Sprint(openIndex(t, db).SegmentStats()); got != "map[3:{800 0}]" {
+	if got := fmt.Sprint(openIndex(t, db).allStats()); got != "map[3:{800 0}]" {
 		t.Errorf("stats after removing two segments: %s", got)
 	}
 }

@@ -12,35 +12,43 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/google/btree"
+
 	"holdfast/internal/vfs"
 )
 
-// maxOpenSegments limits the number of segment files kept open. A large drive has thousands of
+// maxOpenSegments limits the number of segment files kept open. A 20 TB drive has 300,000
 // segments.
 const maxOpenSegments = 64
+
+// treeDegree is the degree of the B-tree that orders the segments.
+const treeDegree = 32
 
 // segment is one file of the log. Its fields are guarded by segmentSet.mu.
 type segment struct {
 	id       uint64
-	end      int64 // bytes in use; an upper bound for a sealed segment
-	sealed   bool
+	end      int64    // bytes in use; an upper bound for a sealed segment
 	file     vfs.File // nil while closed
-	refs     int
+	lastUsed uint64   // value of segmentSet.clock at the last use, for LRU eviction
+	refs     int32
+	sealed   bool
 	removed  bool
-	lastUsed uint64 // value of segmentSet.clock at the last use, for LRU eviction
 }
+
+func (s *segment) info() SegmentInfo { return SegmentInfo{ID: s.id, Bytes: s.end, Sealed: s.sealed} }
 
 // segmentSet tracks the segments of a log and caches their open files.
 type segmentSet struct {
 	fs     vfs.FS
 	dir    string
 	mu     sync.Mutex
-	byID   map[uint64]*segment
+	byID   *btree.BTreeG[*segment]
+	key    segment // reused for searches of byID, so that they do not allocate
 	open   []*segment
 	clock  uint64
 	closed bool // whether closeAll has been called
 
-	lastBytes atomic.Int64 // see Log.Bytes
+	bytes atomic.Int64 // sum of segment.end
 
 	allowGaps bool // see Config.AllowGaps
 
@@ -50,7 +58,8 @@ type segmentSet struct {
 }
 
 func (ss *segmentSet) init(c *Config) {
-	ss.fs, ss.dir, ss.byID = c.FS, c.Dir, make(map[uint64]*segment)
+	ss.fs, ss.dir = c.FS, c.Dir
+	ss.byID = btree.NewG(treeDegree, func(a, b *segment) bool { return a.id < b.id })
 	ss.maxSpares, ss.spareSize = c.Spares, c.SegmentBytes
 	ss.allowGaps = c.AllowGaps
 }
@@ -69,12 +78,41 @@ func parseSegmentName(name string) (uint64, bool) {
 	return id, err == nil && id > 0
 }
 
+// findFrom returns the first segment whose number is at least id, or nil. The caller must hold ss.mu.
+func (ss *segmentSet) findFrom(id uint64) (found *segment) {
+	ss.key.id = id
+	ss.byID.AscendGreaterOrEqual(&ss.key, func(s *segment) bool {
+		found = s
+		return false
+	})
+	return found
+}
+
+// find returns the segment with the given number, or nil. The caller must hold ss.mu.
+func (ss *segmentSet) find(id uint64) *segment {
+	ss.key.id = id
+	s, _ := ss.byID.Get(&ss.key)
+	return s
+}
+
+// drop unregisters a segment, and closes its file unless it is in use. The caller must hold ss.mu.
+func (ss *segmentSet) drop(s *segment) {
+	ss.byID.Delete(s)
+	ss.bytes.Add(-s.end)
+	if s.removed = true; s.refs == 0 {
+		ss.closeFile(s)
+	}
+}
+
 // add registers a segment. file may be nil.
 func (ss *segmentSet) add(id uint64, file vfs.File, end int64, sealed bool) *segment {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	s := &segment{id: id, file: file, end: end, sealed: sealed}
-	ss.byID[id] = s
+	if old, replaced := ss.byID.ReplaceOrInsert(s); replaced {
+		ss.bytes.Add(-old.end)
+	}
+	ss.bytes.Add(end)
 	if file != nil {
 		ss.open = append(ss.open, s)
 		ss.evict(s)
@@ -89,7 +127,7 @@ func (ss *segmentSet) acquire(id uint64) (*segment, error) {
 	if ss.closed {
 		return nil, ErrClosed
 	}
-	s := ss.byID[id]
+	s := ss.find(id)
 	if s == nil {
 		return nil, fmt.Errorf("%w: %d", ErrNoSegment, id)
 	}
@@ -175,32 +213,40 @@ func (ss *segmentSet) release(s *segment) {
 func (ss *segmentSet) update(s *segment, end int64, sealed bool) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
+	if !s.removed {
+		ss.bytes.Add(end - s.end)
+	}
 	s.end, s.sealed = end, sealed
 }
 
-// removeFirst removes the oldest sealed segment for which shouldRemove returns true, and reports
-// whether there was one. The caller must sync the directory.
-func (ss *segmentSet) removeFirst(shouldRemove func(id uint64) bool) (bool, error) {
-	ss.mu.Lock()
-	defer ss.mu.Unlock()
-	var first *segment
-	for id, s := range ss.byID {
-		if s.sealed && shouldRemove(id) && (first == nil || id < first.id) {
-			first = s
-		}
+// removeFirst removes the oldest segment whose number is in [from, to), if it is sealed, and reports
+// whether it did. The caller must sync the directory.
+func (ss *segmentSet) removeFirst(from, to uint64) (bool, error) {
+	s, recycled, err := ss.detachFirst(from, to)
+	if s == nil || recycled {
+		return recycled, err
 	}
-	if first == nil {
-		return false, nil
-	}
-	if err := ss.recycleOrDelete(first); err != nil {
-		return false, err
-	}
-	delete(ss.byID, first.id)
-	first.removed = true
-	if first.refs == 0 {
-		ss.closeFile(first)
+	// Deleting a large file is slow, so it must not hold the lock that reads need.
+	if err := ss.fs.Remove(ss.path(s.id)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		ss.add(s.id, nil, s.end, true)
+		return false, fmt.Errorf("log: remove segment %d: %w", s.id, err)
 	}
 	return true, nil
+}
+
+// detachFirst unregisters and returns the segment that removeFirst selects, or nil. It reports
+// whether the segment's file was kept for reuse.
+func (ss *segmentSet) detachFirst(from, to uint64) (s *segment, recycled bool, err error) {
+	ss.mu.Lock()
+	defer ss.mu.Unlock()
+	if s = ss.findFrom(from); s == nil || s.id >= to || !s.sealed {
+		return nil, false, nil
+	}
+	if recycled, err = ss.recycle(s); err != nil {
+		return nil, false, err
+	}
+	ss.drop(s)
+	return s, recycled, nil
 }
 
 // deleteUnused deletes a segment that holds no acknowledged records. The log will reuse the
@@ -211,23 +257,17 @@ func (ss *segmentSet) deleteUnused(id uint64) error {
 	if err := ss.fs.Remove(ss.path(id)); err != nil {
 		return fmt.Errorf("log: remove segment %d: %w", id, err)
 	}
-	ss.closeFile(ss.byID[id])
-	delete(ss.byID, id)
+	ss.drop(ss.find(id))
 	return nil
 }
 
 func (ss *segmentSet) list() []SegmentInfo {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	all := make([]SegmentInfo, 0, len(ss.byID))
-	for _, s := range ss.byID {
-		all = append(all, SegmentInfo{ID: s.id, Bytes: s.end, Sealed: s.sealed})
-	}
-	slices.SortFunc(all, func(a, b SegmentInfo) int {
-		if a.ID < b.ID {
-			return -1
-		}
-		return 1
+	all := make([]SegmentInfo, 0, ss.byID.Len())
+	ss.byID.Ascend(func(s *segment) bool {
+		all = append(all, s.info())
+		return true
 	})
 	return all
 }

@@ -20,23 +20,32 @@ type SegmentInfo struct {
 	Sealed bool
 }
 
-// Segments returns the log's segments in ascending order.
+// Segments returns the log's segments in ascending order. It blocks reads for a time that is
+// proportional to their number, so routine work on a large log must use SegmentFrom instead.
 func (l *Log) Segments() []SegmentInfo { return l.files.list() }
 
-// Bytes returns the size of the log. It does not wait for a disk that is slow to open or remove a
-// segment, but returns the last known size.
-func (l *Log) Bytes() int64 {
-	ss := &l.files
-	if ss.mu.TryLock() {
-		defer ss.mu.Unlock()
-		var n int64
-		for _, s := range ss.byID {
-			n += s.end
-		}
-		ss.lastBytes.Store(n)
+// SegmentFrom returns the first segment whose number is at least id, and reports whether there is one.
+func (l *Log) SegmentFrom(id uint64) (SegmentInfo, bool) {
+	l.files.mu.Lock()
+	defer l.files.mu.Unlock()
+	if s := l.files.findFrom(id); s != nil {
+		return s.info(), true
 	}
-	return ss.lastBytes.Load()
+	return SegmentInfo{}, false
 }
+
+// End returns the position after the last durable record, or the zero Pos if the log has no segments.
+func (l *Log) End() Pos {
+	l.files.mu.Lock()
+	defer l.files.mu.Unlock()
+	if s, ok := l.files.byID.Max(); ok {
+		return Pos{s.id, s.end}
+	}
+	return Pos{}
+}
+
+// Bytes returns the size of the log. It never blocks.
+func (l *Log) Bytes() int64 { return l.files.bytes.Load() }
 
 // Read reads and verifies the record at p. The payload is stored in dst if it has enough capacity.
 func (l *Log) Read(p Pos, dst []byte) (kind uint8, payload []byte, err error) {
@@ -128,20 +137,20 @@ func readFull(read readFunc, s *segment, dst []byte, off int64) error {
 
 // RemoveBefore durably deletes the sealed segments whose numbers are lower than the given one.
 func (l *Log) RemoveBefore(segment uint64) error {
-	return l.remove(func(id uint64) bool { return id < segment })
+	return l.remove(0, segment)
 }
 
 // Remove durably deletes one sealed segment. It requires Config.AllowGaps.
 func (l *Log) Remove(segment uint64) error {
-	return l.remove(func(id uint64) bool { return id == segment })
+	return l.remove(segment, segment+1)
 }
 
-// remove deletes the sealed segments for which shouldRemove returns true, oldest first. It syncs
+// remove deletes the sealed segments whose numbers are in [from, to), oldest first. It syncs
 // the directory after each deletion. Without these syncs, a power failure could restore a segment
 // but not its successor, which would look like corruption.
-func (l *Log) remove(shouldRemove func(uint64) bool) error {
+func (l *Log) remove(from, to uint64) error {
 	for {
-		removed, err := l.files.removeFirst(shouldRemove)
+		removed, err := l.files.removeFirst(from, to)
 		if err != nil || !removed {
 			return err
 		}

@@ -42,24 +42,22 @@ func (ss *segmentSet) adoptSpare(name string, size int64) error {
 
 func isSpare(name string) bool { return strings.HasPrefix(name, sparePrefix) }
 
-// recycleOrDelete keeps the file of a removed segment for reuse, or deletes it. The caller must
-// hold ss.mu, and must sync the directory afterward.
-func (ss *segmentSet) recycleOrDelete(s *segment) error {
+// recycle keeps the file of a removed segment for reuse if a spare is needed, and reports whether it
+// did. The caller must hold ss.mu, and must sync the directory afterward.
+func (ss *segmentSet) recycle(s *segment) (bool, error) {
+	if len(ss.spares) >= ss.maxSpares || s.refs > 0 {
+		return false, nil
+	}
 	path := ss.path(s.id)
-	if len(ss.spares) < ss.maxSpares && s.refs == 0 {
-		if info, err := ss.fs.Stat(path); err == nil && info.Size() == ss.spareSize {
-			name := fmt.Sprintf("%s%06d", sparePrefix, s.id)
-			if err := ss.fs.Rename(path, ss.sparePath(name)); err != nil {
-				return fmt.Errorf("log: recycle segment %d: %w", s.id, err)
-			}
-			ss.spares = append(ss.spares, name)
-			return nil
-		}
+	if info, err := ss.fs.Stat(path); err != nil || info.Size() != ss.spareSize {
+		return false, nil //nolint:nilerr // the caller deletes the file instead
 	}
-	if err := ss.fs.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return fmt.Errorf("log: remove segment %d: %w", s.id, err)
+	name := fmt.Sprintf("%s%06d", sparePrefix, s.id)
+	if err := ss.fs.Rename(path, ss.sparePath(name)); err != nil {
+		return false, fmt.Errorf("log: recycle segment %d: %w", s.id, err)
 	}
-	return nil
+	ss.spares = append(ss.spares, name)
+	return true, nil
 }
 
 // reuseSpare renames a spare file so that it becomes the segment with the given number, and opens

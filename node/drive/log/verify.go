@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 
 	"holdfast/internal/vfs"
 )
@@ -14,7 +15,7 @@ import (
 // vfs.ErrUnreadable instead. The log remains usable. Verify may skip records that are
 // appended or removed during the call.
 func (l *Log) Verify(ctx context.Context, pace vfs.Pacer) error {
-	if err := l.CheckFilesExist(); err != nil {
+	if _, err := l.CheckFilesExist(0, math.MaxInt); err != nil {
 		return err
 	}
 	var c checksumChain
@@ -34,13 +35,21 @@ func (l *Log) Verify(ctx context.Context, pace vfs.Pacer) error {
 
 // CheckFilesExist returns an error that wraps ErrCorrupt if a segment file was deleted externally.
 // An open file keeps working after deletion, but its contents are gone after a restart.
-func (l *Log) CheckFilesExist() error {
-	for _, info := range l.Segments() {
-		if l.files.isFileDeleted(info.ID) {
-			return fmt.Errorf("%w: %s was deleted", ErrCorrupt, l.files.path(info.ID))
+//
+// It checks up to limit segments, starting at the number from. It returns the number at which to
+// continue, which is 0 after the last segment.
+func (l *Log) CheckFilesExist(from uint64, limit int) (next uint64, err error) {
+	for range limit {
+		info, ok := l.SegmentFrom(from)
+		if !ok {
+			return 0, nil
 		}
+		if l.files.isFileDeleted(info.ID) {
+			return info.ID, fmt.Errorf("%w: %s was deleted", ErrCorrupt, l.files.path(info.ID))
+		}
+		from = info.ID + 1
 	}
-	return nil
+	return from, nil
 }
 
 // CheckSegmentExists returns an error that wraps ErrNoSegment if the file of a segment was deleted
@@ -64,7 +73,7 @@ func (ss *segmentSet) isFileDeleted(id uint64) bool {
 	}
 	ss.mu.Lock() // check again under the lock, because the log itself may have just removed the segment
 	defer ss.mu.Unlock()
-	return ss.byID[id] != nil && ss.isFileMissing(id)
+	return ss.find(id) != nil && ss.isFileMissing(id)
 }
 
 // verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
