@@ -127,8 +127,11 @@ type Status struct {
 	FileSystem uint64 // identifies the file system, to find drives that share free space; 0 if unknown
 	// ReserveBytes is the part of FreeBytes that shards may not use. It is 0 if unknown.
 	ReserveBytes int64
-	Shards       int64 // approximate number of shards in the index
-	Rotational   bool  // whether the drive is known to be on a hard disk
+	// ReclaimableBytes is the space of deleted shards that the drive frees when it is needed. It is
+	// not part of FreeBytes.
+	ReclaimableBytes int64
+	Shards           int64 // approximate number of shards in the index
+	Rotational       bool  // whether the drive is known to be on a hard disk
 	// ReadErrors is the number of distinct locations at which a read has failed in the last
 	// ReadErrorDays days.
 	ReadErrors int64

@@ -160,7 +160,7 @@ func unopenedDriveStats(dirs []string, openDrives []telemetry.Drive) (offline []
 func toDriveStats(st node.Status) telemetry.Drive {
 	return telemetry.Drive{
 		ID: st.ID.String(), Path: st.Path, Out: st.Out, ReadOnly: st.ReadOnly,
-		TotalBytes: st.TotalBytes, FreeBytes: st.FreeBytes, Shards: st.Shards, ReadErrors: st.ReadErrors,
+		TotalBytes: st.TotalBytes, FreeBytes: st.FreeBytes, ReclaimableBytes: st.ReclaimableBytes, Shards: st.Shards, ReadErrors: st.ReadErrors,
 	}
 }
 

@@ -136,6 +136,9 @@ func printHealthSummary(w *display.Screen, s *operations.Status) {
 	}
 	w.PrintField("Capacity", fmt.Sprintf("%s of %s used%s; room for about %s of objects",
 		display.Bytes(c.Total-c.Offline-c.Free), display.Bytes(c.Total), away, display.Bytes(c.UsableFree)))
+	if c.Reclaimable > 0 {
+		w.PrintField("", fmt.Sprintf("%s of the used space is reclaimable: it holds deleted data, and is freed when needed", display.Bytes(c.Reclaimable)))
+	}
 	if c.SmallObjectOverhead > 0 {
 		w.PrintField("", fmt.Sprintf("small objects take %s extra, because they have fewer data shards", display.Bytes(c.SmallObjectOverhead)))
 	}

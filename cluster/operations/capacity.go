@@ -36,6 +36,9 @@ func (cs *clusterState) capacity() (c Capacity) {
 		if !total.testAndAdd(d) {
 			c.Total += d.Status.TotalBytes
 		}
+		if cs.Alive(d.ID) { // each drive has its own log, even on a shared file system
+			c.Reclaimable += d.Status.ReclaimableBytes
+		}
 		// A drive can fail while others on the same file system stay online.
 		if cs.Alive(d.ID) && !free.testAndAdd(d) {
 			c.Free += d.Status.FreeBytes
@@ -48,7 +51,7 @@ func (cs *clusterState) capacity() (c Capacity) {
 		c.UsableFree = cs.objectBytes(pools, width)
 		// The growth forecast uses the difference between Usable and UsableFree, so that difference
 		// must depend only on the used space.
-		c.Usable = c.UsableFree + (c.Total-c.Free)/int64(s.Shards())*int64(s.K)
+		c.Usable = c.UsableFree + (c.Total-c.Free-c.Reclaimable)/int64(s.Shards())*int64(s.K)
 		c.SmallObjectOverhead = cs.usage.SmallDataOverhead(cs.View.SchemePolicy())
 	}
 	return c
@@ -60,12 +63,13 @@ func (cs *clusterState) writeScheme() erasure.Scheme {
 	return cs.View.LargeWriteScheme(cs.Candidates(cs.AcceptsShards))
 }
 
-// availableBytes returns a drive's free space, excluding its reserve.
-func availableBytes(d *cluster.DriveView) int64 {
+// availableBytes returns the space that new shards can use on a drive's file system, given the
+// reclaimable space on that file system.
+func availableBytes(d *cluster.DriveView, reclaimable int64) int64 {
 	if d.Status.ReadOnly {
 		return 0
 	}
-	return max(0, d.Status.FreeBytes-d.Status.ReserveBytes)
+	return max(0, d.Status.FreeBytes+reclaimable-d.Status.ReserveBytes)
 }
 
 // placementPools groups the drives by file system, skipping those that are offline or draining.
@@ -73,6 +77,7 @@ func availableBytes(d *cluster.DriveView) int64 {
 // drives are offline, width is less than the scheme's shard count.
 func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 	index := map[fileSystem]int{}
+	var reclaimable []int64 // by pool
 	candidates := cs.candidates(nil)
 	if cs.isUnprotected() {
 		candidates = cs.View.UnprotectedCandidates(candidates)
@@ -86,10 +91,11 @@ func (cs *clusterState) placementPools() (pools []placement.Pool, width int) {
 		i, ok := index[key]
 		if !ok || key.fsID == 0 {
 			i, pools = len(pools), append(pools, placement.Pool{})
-			index[key] = i
+			index[key], reclaimable = i, append(reclaimable, 0)
 		}
+		reclaimable[i] += d.Status.ReclaimableBytes
 		c.Healthy = !d.Status.ReadOnly
-		pools[i].Drives, pools[i].Free = append(pools[i].Drives, c), max(pools[i].Free, availableBytes(d))
+		pools[i].Drives, pools[i].Free = append(pools[i].Drives, c), max(pools[i].Free, availableBytes(d, reclaimable[i]))
 		width++
 	}
 	s := cs.writeScheme()

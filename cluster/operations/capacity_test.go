@@ -50,3 +50,38 @@ func TestUsableCapacityFollowsPlacementAndReserves(t *testing.T) {
 		}
 	}
 }
+
+// reclaimableLayout reports a part of each drive as reclaimable.
+type reclaimableLayout struct {
+	sizedLayout
+	reclaimableMiB int64
+	fileSystem     uint64
+}
+
+func (l reclaimableLayout) View() *cluster.View {
+	v := l.sizedLayout.View()
+	for i := range v.Drives {
+		v.Drives[i].Status.ReclaimableBytes, v.Drives[i].Status.FileSystem = l.reclaimableMiB<<20, l.fileSystem
+	}
+	return v
+}
+
+// The forecast is derived from Usable - UsableFree, so a deletion must lower that difference.
+func TestReclaimableSpaceCountsAsUsable(t *testing.T) {
+	total, free := []int64{2048, 2048, 2048, 2048}, []int64{512, 512, 512, 512}
+	for _, fileSystem := range []uint64{0, 7} {
+		w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{4})
+		status := func(mib int64) (Capacity, DriveStatus) {
+			s := w.newOperator(func(cfg *Config) { cfg.Layout = reclaimableLayout{sizedLayout{w, total, free}, mib, fileSystem} }).Status(t.Context())
+			return s.Capacity, s.Drives[0]
+		}
+		before, _ := status(0)
+		after, drive := status(100)
+		if after.Reclaimable != 400<<20 || drive.Reclaimable != 100<<20 || after.Free != before.Free {
+			t.Errorf("file system %d: capacity %+v, drive %+v", fileSystem, after, drive)
+		}
+		if after.UsableFree-before.UsableFree != 200<<20 || after.Usable != before.Usable {
+			t.Errorf("file system %d: capacity changed from %+v to %+v, want 200 MiB more free", fileSystem, before, after)
+		}
+	}
+}

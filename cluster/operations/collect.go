@@ -210,7 +210,7 @@ func (cs *clusterState) driveStatuses(reports []nodeReport) []DriveStatus {
 		s := DriveStatus{
 			ID: d.ID.String(), Node: d.Node.String(), NodeName: cs.nodeName(d.Node), Zone: d.Zone, Path: d.Status.Path, State: cs.driveStateName(d), Removed: d.Removed,
 			Alive: d.Alive, Since: d.Since.UTC(), Out: d.Status.Out, Reason: d.Status.Reason, ReadOnly: d.Status.ReadOnly,
-			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
+			Total: d.Status.TotalBytes, Free: d.Status.FreeBytes, Reclaimable: d.Status.ReclaimableBytes, Shards: d.Status.Shards, Replicas: replicas[d.ID],
 			Standbys: standbys[d.ID], Metadata: d.Metadata, Rotational: d.Status.Rotational, ReadErrors: d.Status.ReadErrors,
 		}
 		if s.State == StateDraining && counted {

@@ -129,10 +129,11 @@ func (cs *clusterState) drainSpace(leaving map[id.Drive]bool) (targets int, free
 			if !emptied.testAndAdd(d) {
 				used += d.Status.TotalBytes - d.Status.FreeBytes
 			}
+			used -= d.Status.ReclaimableBytes
 		case cs.AcceptsShards(d.ID):
 			targets++
 			if !filled.testAndAdd(d) {
-				free += availableBytes(d)
+				free += availableBytes(d, d.Status.ReclaimableBytes)
 			}
 		}
 	}

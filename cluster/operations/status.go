@@ -113,6 +113,8 @@ type DriveStatus struct {
 	// disk.
 	Metadata   bool `json:"metadata,omitempty"`
 	Rotational bool `json:"rotational,omitempty"`
+	// Reclaimable is the space of deleted data that the drive frees when it is needed.
+	Reclaimable int64 `json:"reclaimable_bytes"`
 	// ReadErrors is the number of locations with recent failed reads; see node.Status.
 	ReadErrors int64 `json:"read_errors,omitempty"`
 	// ShardsLeft, BytesLeft and ReplicasLeft are the amounts that still have to move off a draining
@@ -326,11 +328,14 @@ type NodeScrub struct {
 type Capacity struct {
 	Total int64 `json:"total_bytes"`
 	Free  int64 `json:"free_bytes"`
+	// Reclaimable is the space of deleted data that the drives free when it is needed. It is not part
+	// of Free.
+	Reclaimable int64 `json:"reclaimable_bytes"`
 	// Offline is the total size of the unreachable drives. Their free space is unknown.
 	Offline int64 `json:"away_bytes"`
 	// UsableFree estimates how many more bytes of object data can be stored at full redundancy,
-	// taking placement and reserved space into account. Usable adds the space that is not free
-	// (Total - Free), after subtracting its parity overhead.
+	// taking placement, reserved and reclaimable space into account. Usable adds the space in use
+	// (Total - Free - Reclaimable), after subtracting its parity overhead.
 	Usable     int64 `json:"usable_bytes"`
 	UsableFree int64 `json:"usable_free_bytes"`
 	// SmallObjectOverhead is the extra space that small objects use because they are stored with

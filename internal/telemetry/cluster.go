@@ -17,6 +17,8 @@ type Drive struct {
 	FreeBytes  int64
 	Shards     int64
 	ReadErrors int64
+	// ReclaimableBytes is the space of deleted data that the drive frees when it is needed.
+	ReclaimableBytes int64
 }
 
 // Group holds the state of a metadata group, as seen by the most up-to-date local replica.
@@ -94,6 +96,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 		{"drive_shards", "Shards on the drive.", prometheus.GaugeValue},
 		{"drive_metadata", "1 if the drive is a metadata drive, 0 if it is a data drive.", prometheus.GaugeValue},
 		{"drive_read_errors", "Distinct locations on the drive at which a read failed in the last 30 days.", prometheus.GaugeValue},
+		{"drive_reclaimable_bytes", "Bytes of deleted data that the drive frees when it needs the space.", prometheus.GaugeValue},
 	})
 	s.collect = func(emit func(int, float64, ...string)) {
 		for _, d := range read() {
@@ -104,6 +107,7 @@ func driveCollector(read func() []Drive) prometheus.Collector {
 			emit(4, float64(d.Shards), d.ID, d.Path)
 			emit(5, boolToFloat(d.Metadata), d.ID, d.Path)
 			emit(6, float64(d.ReadErrors), d.ID, d.Path)
+			emit(7, float64(d.ReclaimableBytes), d.ID, d.Path)
 		}
 	}
 	return s

@@ -66,7 +66,7 @@ func TestClusterStateIsReadAtEachScrape(t *testing.T) {
 	leader := false
 	m := newMetrics(t, Config{
 		Drives: func() []Drive {
-			return []Drive{{ID: "d1", Path: "/a", TotalBytes: 100, FreeBytes: 40, Shards: 7}, {ID: "d2", Path: "/b", Out: true, ReadOnly: true}}
+			return []Drive{{ID: "d1", Path: "/a", TotalBytes: 100, FreeBytes: 40, ReclaimableBytes: 7, Shards: 7}, {ID: "d2", Path: "/b", Out: true, ReadOnly: true}}
 		},
 		Groups: func() []Group { return []Group{{Number: 3, Leader: leader, Term: 2, Applied: 99}} },
 		Repair: func() Repair {
@@ -81,6 +81,7 @@ func TestClusterStateIsReadAtEachScrape(t *testing.T) {
 	checkLines(t, text,
 		`holdfast_drive_up{drive="d1",path="/a"} 1`, `holdfast_drive_up{drive="d2",path="/b"} 0`,
 		`holdfast_drive_read_only{drive="d2",path="/b"} 1`, `holdfast_drive_free_bytes{drive="d1",path="/a"} 40`,
+		`holdfast_drive_reclaimable_bytes{drive="d1",path="/a"} 7`,
 		`holdfast_drive_total_bytes{drive="d1",path="/a"} 100`, `holdfast_drive_shards{drive="d1",path="/a"} 7`,
 		`holdfast_group_leader{group="3"} 0`, `holdfast_group_term{group="3"} 2`, `holdfast_group_applied{group="3"} 99`,
 		`holdfast_repair_queue 1`, `holdfast_repair_rebuilt_shards_total 2`, `holdfast_repair_failed_total 3`,

@@ -15,7 +15,7 @@ func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) e
 		if err := d.checkSpareSpace(newBytes); err != nil {
 			return err
 		}
-		if err := d.space.allocate(newBytes); err != nil {
+		if err := d.space.allocate(newBytes, false); err != nil {
 			return err
 		}
 		defer d.space.recordWritten(newBytes)

@@ -73,6 +73,10 @@
 // in the index (scrub.go). On a hard disk, calls with a [node.Background] context get a quarter of
 // the disk's time while clients are using it (priority.go).
 //
+// The collector frees the space of deleted shards in the log (gc.go). It yields to clients on any
+// disk, and becomes more eager as the drive fills. Space that it can free counts as available for
+// new shards, whose writes wait for the collector if necessary (gcpressure.go).
+//
 // # Rules for using Badger
 //
 // Badger's write-ahead log is never synced and never trusted: Open deletes *.mem before opening

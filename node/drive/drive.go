@@ -77,8 +77,8 @@ type Config struct {
 	// BlobBytes is the size at or above which a shard is stored in a separate file instead of the
 	// shard log. The default is 256 KiB, or 1 MiB on a hard disk.
 	BlobBytes int64
-	// SegmentBytes is the size of a log segment. The default is 64 MiB for the shard log and 16 MiB
-	// for the Raft log. The minimum is 4 KiB.
+	// SegmentBytes is the size of a log segment. The minimum is 4 KiB. The default is 16 MiB for the
+	// Raft log. For the shard log, it is 64 MiB, or less on a file system below 64 GiB.
 	SegmentBytes int64
 	// RaftSegmentBytes, if set, replaces SegmentBytes for the Raft log.
 	RaftSegmentBytes int64
@@ -271,7 +271,7 @@ func (d *Drive) open(ctx context.Context) error {
 		return err
 	}
 	if d.cfg.applyDiskDefaults(); d.cfg.Rotational {
-		d.background = newBackgroundGate()
+		d.background = d.gc.gate
 	}
 	if err := d.space.init(d.cfg); err != nil {
 		return err

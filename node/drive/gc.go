@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,33 +15,24 @@ import (
 	"holdfast/node/drive/log"
 )
 
-const (
-	// maxLivePercent is the threshold for garbage collection. A sealed segment is collected if at
-	// most this percentage of its data is live. This limits how much data is rewritten to reclaim
-	// each byte.
-	maxLivePercent = 50
-	// maxLivePercentLowSpace replaces maxLivePercent when free space is low.
-	maxLivePercentLowSpace = 90
-	// maxDeletionPercent is the percentage of the log that deletion records may occupy. If they
-	// exceed it, the oldest segment is garbage collected so that deletion records can be dropped.
-	maxDeletionPercent = 25
-	// Free space is considered low when it is less than lowSpaceFactor times the reserve.
-	lowSpaceFactor = 2
-	// damagedRetryInterval is the time after which a segment that could not be emptied is eligible
-	// again, because its records may have become readable.
-	damagedRetryInterval = time.Hour
-)
+// damagedRetryInterval is the time after which a segment that could not be emptied is eligible
+// again, because its records may have become readable.
+const damagedRetryInterval = time.Hour
 
 // collector reclaims dead space in the shard log. It copies the live records of the emptiest sealed
 // segment to the end of the log and then removes the segment. It sleeps until a record becomes
-// garbage.
+// garbage or free space decreases. See gcpressure.go for how eagerly it works.
 type collector struct {
 	d            *Drive
 	flushTracker flushTracker
 	held         map[uint64]heldSegment
 	nextSegment  uint64 // the first segment that updateCollectable has not examined
 	wakeup       chan struct{}
-	written      atomic.Int64 // record bytes applied to the index since Open
+	written      atomic.Int64            // record bytes applied to the index since Open
+	gate         *backgroundGate         // the drive's gate on a hard disk, and otherwise used only by the collector
+	lastLimit    atomic.Int64            // the live limit with which the last segment was picked
+	round        atomic.Pointer[gcRound] // the current or next round
+	stopped      <-chan struct{}
 	cancel       context.CancelFunc
 	running      sync.WaitGroup
 }
@@ -58,11 +50,13 @@ func (c *collector) init(d *Drive) {
 	c.d = d
 	c.held = make(map[uint64]heldSegment)
 	c.wakeup = make(chan struct{}, 1)
+	c.gate = newBackgroundGate()
+	c.round.Store(newGCRound())
 }
 
 func (c *collector) start() {
 	ctx, cancel := context.WithCancel(context.Background())
-	c.cancel = cancel
+	c.cancel, c.stopped = cancel, ctx.Done()
 	c.running.Go(func() { c.run(ctx) })
 	c.running.Go(func() { c.d.retryUnreadRanges(ctx) })
 	c.wake() // the previous run may have left garbage
@@ -93,7 +87,7 @@ func (c *collector) run(ctx context.Context) {
 			if err != nil && ctx.Err() == nil {
 				c.d.log.Warn("cannot garbage-collect the shard log", "error", c.d.classifyError(err))
 			}
-			if !again || err != nil {
+			if c.finishRound(again && err == nil); !again || err != nil {
 				break
 			}
 		}
@@ -159,10 +153,8 @@ func (c gcCandidate) needsDeletion(d index.Deletion) bool {
 // pickGCCandidate returns the segment to collect next. A segment is eligible if enough of it is
 // garbage, or if it prevents deletion records from being dropped.
 func (d *Drive) pickGCCandidate() (gcCandidate, bool) {
-	limit := int64(maxLivePercent)
-	if d.space.usage().Free < lowSpaceFactor*d.space.reserve {
-		limit = maxLivePercentLowSpace
-	}
+	limit := d.space.liveLimit()
+	d.gc.lastLimit.Store(limit)
 	flushed, oldest := d.gc.flushTracker.flushedPos(d).Segment, d.index.Segment(d.oldestSegment())
 	s, ok := d.index.EmptiestSegment()
 	ok = ok && s.LiveBytes()*100 <= s.Bytes*limit
@@ -172,7 +164,7 @@ func (d *Drive) pickGCCandidate() (gcCandidate, bool) {
 		// being dropped. If the deletion records take up too much space, collect that segment no
 		// matter how much of it is live.
 		all := d.index.Totals()
-		forced := !ok && all.Deletions > oldest.Bytes && all.Deletions*100 > all.Bytes*maxDeletionPercent
+		forced := !ok && all.Deletions > oldest.Bytes && all.Deletions*100 > all.Bytes*maxDeletionPercent(limit)
 		if emptiest || forced {
 			return gcCandidate{oldest, oldest.ID + 1}, true
 		}
@@ -196,20 +188,21 @@ func (d *Drive) oldestSegment() uint64 {
 func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 	m := segmentCopier{d: d, ctx: ctx, needsDeletion: c.needsDeletion}
 	m.hasCapacity.L = &m.mu
-	err := d.shard.ScanRange(log.Pos{Segment: c.ID}, math.MaxInt64, nil, d.skipBadSector, m.copyIfLive)
+	pacer := gcPacer{d: d}
+	err := d.shard.ScanRange(log.Pos{Segment: c.ID}, math.MaxInt64, func() int64 { return pacer.pace(ctx) }, d.skipBadSector, m.copyIfLive)
 	if werr := m.wait(); err == nil || errors.Is(err, log.ErrNoSegment) {
 		err = werr
 	}
-	if err != nil {
+	pacer.turn.end()
+	// The copies are already durable. Flush the index so that readers can find them. It is flushed
+	// after an error too, so that stale copies get their deletion records before the log is closed.
+	if err = cmp.Or(err, d.index.Flush()); err != nil {
 		return fmt.Errorf("drive: collect segment %d: %w", c.ID, err)
-	}
-	// The copies are already durable. Flush the index so that readers can find them.
-	if err := d.index.Flush(); err != nil {
-		return err
 	}
 	if left := d.index.Segment(c.ID).Shards; left > 0 {
 		d.gc.held[c.ID] = heldSegment{c.Bytes, left, time.Now()}
 		d.index.SetCollectable(c.ID, 0)
+		d.space.invalidate()
 		d.log.Warn("skipping garbage collection of a segment that contains corrupt or unreadable records", "segment", c.ID, "bytes", left)
 		return nil
 	}
@@ -217,6 +210,7 @@ func (d *Drive) collectSegment(ctx context.Context, c gcCandidate) error {
 		return err
 	}
 	d.index.DropSegment(c.ID)
+	d.space.invalidate()
 	d.log.Debug("collected a segment of the shard log", "segment", c.ID, "bytes", c.Bytes, "copied", c.Shards)
 	return nil
 }

@@ -54,7 +54,7 @@ func (g *backgroundGate) begin(ctx context.Context) diskTurn {
 		return diskTurn{}
 	}
 	if !node.IsBackground(ctx) {
-		g.busyUntil.Store(int64(time.Since(g.created) + clientActivityWindow))
+		g.noteCall(ctx)
 		return diskTurn{}
 	}
 	if !g.isBusy() {
@@ -69,6 +69,13 @@ func (g *backgroundGate) begin(ctx context.Context) diskTurn {
 	}
 	_ = wait.Sleep(ctx, time.Until(g.restsUntil))
 	return diskTurn{gate: g, began: time.Now()}
+}
+
+// noteCall marks the disk as busy if ctx belongs to a client request.
+func (g *backgroundGate) noteCall(ctx context.Context) {
+	if !node.IsBackground(ctx) {
+		g.busyUntil.Store(int64(time.Since(g.created) + clientActivityWindow))
+	}
 }
 
 // isBusy reports whether a client has used the disk recently.

@@ -29,6 +29,8 @@ const (
 	// reserve. This is needed because a growing log, or another drive on the same file system, can
 	// take the space that was set aside for them.
 	writeOverdraftDivisor = 4
+	// lowSpaceFactor defines low free space, as a multiple of the reserve.
+	lowSpaceFactor = 2
 	// spaceCheckMaxAge is how long a measurement of the free space may be reused.
 	spaceCheckMaxAge = 20 * time.Millisecond
 	// spacePollInterval is how often WaitForSpace checks the free space.
@@ -68,7 +70,7 @@ func (d *Drive) checkSpaceForCompaction(n int64) error {
 func (d *Drive) ballastFits(n int64, refill bool) bool {
 	free, _ := d.space.freeBytes(0) // on error, free is the last known value
 	if refill {
-		return free-n >= d.space.reserve-d.space.reserve/writeOverdraftDivisor
+		return free-n >= d.space.reserve-d.space.maxOverdraft()
 	}
 	return free-n >= d.space.resumeThreshold()
 }
@@ -93,7 +95,7 @@ func (d *Drive) spareSpace() (bytes int64, lowOnSpace bool) {
 // Shard writes alone must never take the drive offline, because an offline drive cannot process the
 // deletions that would free space.
 func (d *Drive) checkSpaceForBlock() error {
-	return d.requireFreeBytes(d.space.reserve - d.space.reserve/writeOverdraftDivisor)
+	return d.requireFreeBytes(d.space.reserve - d.space.maxOverdraft())
 }
 
 // requireFreeBytes returns a kind.Full error if fewer than minFree bytes are free.
@@ -144,7 +146,7 @@ func CheckSpace(cfg Config) error {
 	if err := s.init(cfg); err != nil {
 		return err
 	}
-	return s.allocate(0)
+	return s.allocate(0, false)
 }
 
 // WaitForSpace calls the package-level WaitForSpace with this drive's configuration.

@@ -49,7 +49,7 @@ func (d *Drive) openShards(ctx context.Context) error {
 		return err
 	}
 	cfg := d.logConfig(shardsName)
-	cfg.AllowGaps = true
+	cfg.AllowGaps, cfg.SegmentBytes = true, cmp.Or(cfg.SegmentBytes, d.space.segmentBytes())
 	cfg.Preallocate = d.cfg.Rotational // zeros would take half of the disk's bandwidth
 	cfg.Salvage = func(from, to log.Pos, cause error) error { return d.skipDamagedRange(from, to, cause, searched) }
 	cfg.OnProgress = func(done, total int64) error {
@@ -78,6 +78,8 @@ func (d *Drive) openShards(ctx context.Context) error {
 	}
 	d.dropMissingSegments()
 	d.updateCollectable()
+	d.space.collector.Store(&d.gc)
+	d.space.invalidate()
 	d.blobs.SkipTo(d.index.NextBlob())
 	if d.clean && !d.fresh && !d.deferred.sweepPending.Load() {
 		return nil
@@ -185,6 +187,7 @@ func (d *Drive) ReadBlock(ctx context.Context, want node.Spec, n, off int, dst [
 	if n < 0 || n >= want.Blocks() || off < 0 || off+len(dst) > want.BlockSize(n) {
 		return 0, fmt.Errorf("drive: invalid byte range %d-%d for block %d of shard %s", off, off+len(dst), n, want.Shard)
 	}
+	d.gc.gate.noteCall(ctx)
 	defer d.background.begin(ctx).end()
 	err = d.withEntry(ctx, want.Shard, func(e index.Entry) (err error) {
 		d.readAhead(ctx, e, n)
@@ -377,11 +380,11 @@ func (d *Drive) List(ctx context.Context, after node.Shard, limit int) ([]node.S
 
 // Status implements node.Drive.
 func (d *Drive) Status() node.Status {
-	usage := d.space.usage()
+	usage, reclaimable := d.space.usageWithReclaimable()
 	s := node.Status{
 		ID: d.ID(), Path: d.cfg.Path, TotalBytes: usage.Total, FreeBytes: usage.Free, FileSystem: cmp.Or(d.space.pool, usage.Device),
 		Shards: d.index.ShardCount(), ReadOnly: d.space.readOnly(), ReserveBytes: d.space.reserve, Rotational: d.Rotational(),
-		ReadErrors: d.readErrors.count(),
+		ReadErrors: d.readErrors.count(), ReclaimableBytes: reclaimable,
 	}
 	if s.ReadOnly {
 		s.Reason = fmt.Sprintf("%s, %s are reserved; new shards will be accepted again at %s free", d.space.formatFree(), quantity.FormatBytes(d.space.reserve), quantity.FormatBytes(d.space.resumeThreshold()))

@@ -21,7 +21,19 @@ const (
 	// statfsTimeout is how long callers wait for statfs. The limit is needed because statfs may
 	// never return on a hung disk, and shard placement queries every drive.
 	statfsTimeout = 100 * time.Millisecond
+
+	// The default size of a shard log segment is the file system's size divided by segmentsPerDrive,
+	// within these limits. A segment is thus at most a tenth of the default reserve, from which the
+	// log borrows while it grows or is collected.
+	minSegmentBytes, maxSegmentBytes = 8 << 20, 64 << 20
+	segmentsPerDrive                 = 1024
 )
+
+// logSpace holds the space that the shard log occupies but does not need.
+type logSpace struct {
+	unused      int64 // allocated for future records
+	reclaimable int64 // can be freed by the collector
+}
 
 // spaceTracker tracks the free space of a drive's file system.
 type spaceTracker struct {
@@ -33,13 +45,16 @@ type spaceTracker struct {
 	qgroup       string                    // Btrfs quota group directory; empty on other file systems
 	lastCommitAt atomic.Pointer[time.Time] // when commitBtrfsIfLowOnSpace last started a commit
 
+	collector atomic.Pointer[collector] // nil until the shard log is open
+
 	mu             sync.Mutex
 	last           vfs.Space
-	inodes         uint64 // free inodes if they limit the free space, otherwise 0
+	log            logSpace // measured together with last
+	inodes         uint64   // free inodes if they limit the free space, otherwise 0
 	refreshedAt    time.Time
 	written        int64 // bytes written since refreshedAt
 	pending        int64 // bytes allocated to shards but not yet written; an upload may take hours
-	full           bool  // set when free space falls below the reserve; cleared at resumeThreshold
+	full           bool  // see readOnly
 	failed         error
 	refreshDone    chan struct{} // closed when the running statfs returns; nil if none is running
 	refreshStarted time.Time     // when the running statfs started
@@ -68,6 +83,11 @@ func (s *spaceTracker) init(cfg Config) error {
 	s.last.Free, s.inodes = s.limitByInodes(s.last.Free)
 	s.refreshedAt = time.Now()
 	return nil
+}
+
+// segmentBytes returns the default size of a segment of the shard log.
+func (s *spaceTracker) segmentBytes() int64 {
+	return min(max(s.usage().Total/segmentsPerDrive&^(1<<20-1), minSegmentBytes), maxSegmentBytes)
 }
 
 // statfs returns the size and free space of the file system, limited by any btrfs quota.
@@ -104,10 +124,16 @@ func (s *spaceTracker) queryUsage() (space vfs.Space, inodes uint64, err error) 
 
 // usage returns the size and estimated free space of the file system.
 func (s *spaceTracker) usage() vfs.Space {
+	space, _ := s.usageWithReclaimable()
+	return space
+}
+
+// usageWithReclaimable is like usage, but also returns the space that the collector can free.
+func (s *spaceTracker) usageWithReclaimable() (space vfs.Space, reclaimable int64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.refresh(statfsTTL)
-	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.written), Device: s.last.Device}
+	return vfs.Space{Total: s.last.Total, Free: max(0, s.last.Free-s.written), Device: s.last.Device}, s.log.reclaimable
 }
 
 // freeBytes returns the free space, reusing a cached measurement if it is no older than maxAge. If
@@ -145,6 +171,11 @@ func (s *spaceTracker) refresh(maxAge time.Duration) {
 
 func (s *spaceTracker) runRefresh(done chan struct{}) {
 	now, inodes, err := s.queryUsage()
+	var inLog logSpace
+	gc := s.collector.Load()
+	if gc != nil && inodes == 0 { // space in the log does not help if inodes are the limit
+		inLog = gc.logSpace()
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	defer close(done)
@@ -152,7 +183,12 @@ func (s *spaceTracker) runRefresh(done chan struct{}) {
 		return
 	}
 	if s.refreshDone, s.failed = nil, err; err == nil {
-		s.last, s.inodes, s.refreshedAt, s.written = now, inodes, time.Now(), 0
+		// The log borrows less than maxOverdraft, so it cannot be the cause of such a large decrease.
+		s.full = s.full || now.Free < s.reserve && s.last.Free-s.written >= s.resumeThreshold()
+		s.last, s.log, s.inodes, s.refreshedAt, s.written = now, inLog, inodes, time.Now(), 0
+		if inLog.reclaimable > 0 && s.liveLimitLocked() > gc.lastLimit.Load() {
+			gc.wake()
+		}
 	}
 }
 
@@ -169,12 +205,50 @@ func (s *spaceTracker) resumeThreshold() int64 { return node.ResumeBytes(s.reser
 // readOnly reports whether free space has fallen below the reserve and has not yet recovered to
 // resumeThreshold. The gap between the two thresholds keeps the state from flapping with each write
 // or deletion. Flapping would be costly, because all nodes react to every change.
+//
+// Space that the log holds without needing it counts as free, up to maxOverdraft. A drive therefore
+// does not become read-only just because its log has added a segment, or the collector is lagging.
 func (s *spaceTracker) readOnly() bool {
-	free := s.usage().Free
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.refresh(statfsTTL)
+	free := s.last.Free - s.written + min(s.log.unused+s.log.reclaimable, s.maxOverdraft())
 	s.full = free < s.reserve || s.full && free < s.resumeThreshold()
 	return s.full
+}
+
+// maxOverdraft returns the part of the reserve that shards may use temporarily.
+func (s *spaceTracker) maxOverdraft() int64 { return s.reserve / writeOverdraftDivisor }
+
+// writableLocked returns the space above the reserve that a shard can use without garbage
+// collection. The argument specifies whether the shard is stored in the log.
+func (s *spaceTracker) writableLocked(inLog bool) int64 {
+	n := s.last.Free - s.written - s.reserve
+	if inLog && !s.full {
+		n += min(s.log.unused, s.maxOverdraft())
+	}
+	return n
+}
+
+// needsCollector reports whether the free space is used up, and the collector can free more. The
+// unused space in the log does not count, because the collector needs it for its copies.
+func (s *spaceTracker) needsCollector() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refresh(statfsTTL)
+	return s.log.reclaimable > 0 && s.writableLocked(false) < 0
+}
+
+// liveLimit returns the highest percentage of live data at which a segment should be collected.
+func (s *spaceTracker) liveLimit() int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refresh(statfsTTL)
+	return s.liveLimitLocked()
+}
+
+func (s *spaceTracker) liveLimitLocked() int64 {
+	return liveLimit(s.writableLocked(false)-s.pending, s.resumeThreshold()-s.reserve, s.last.Total)
 }
 
 // ReadOnly reports whether only reserved space is left. If so, the drive's other users, such as
@@ -183,15 +257,19 @@ func (s *spaceTracker) readOnly() bool {
 func (d *Drive) ReadOnly() bool { return d.space.readOnly() || d.ballast.LimitErr() != nil }
 
 // allocate sets aside n bytes for a shard until they are written or released. It returns kind.Full
-// if there is not enough space.
-func (s *spaceTracker) allocate(n int64) error {
+// if there is not enough space, even after garbage collection.
+func (s *spaceTracker) allocate(n int64, inLog bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.refresh(statfsTTL)
+	fits := func() bool { return s.writableLocked(inLog)+s.log.reclaimable-s.pending >= n }
+	if s.refresh(statfsTTL); !fits() {
+		s.refresh(spaceCheckMaxAge) // the estimate does not include recent deletions
+	}
 	if s.failed != nil {
 		return s.failed
 	}
-	if s.last.Free-s.written-s.pending-n < s.reserve {
+	if !fits() {
+		s.full = s.full || s.writableLocked(false) < 0 // the space in the log did not help
 		return kind.New(kind.Full, "drive: %s: not enough space (%d bytes free, %d allocated to writes in progress, %d reserved)",
 			s.path, s.last.Free-s.written, s.pending, s.reserve)
 	}

@@ -11,6 +11,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/drive/blob"
 	"holdfast/node/drive/index"
+	"holdfast/node/drive/log"
 	"holdfast/node/drive/shard"
 )
 
@@ -30,12 +31,16 @@ func (d *Drive) Create(ctx context.Context, spec node.Spec) (node.Writer, error)
 	if err := d.ballast.LimitErr(); err != nil {
 		return nil, d.classifyError(err)
 	}
-	size := blob.Size(spec)
-	if err := d.space.allocate(size); err != nil {
+	d.gc.gate.noteCall(ctx)
+	size, inLog := blob.Size(spec), spec.Length < uint64(d.cfg.BlobBytes)
+	if inLog {
+		size = log.RecordSize(logPayloadSize(spec))
+	}
+	if err := d.space.allocate(size, inLog); err != nil {
 		return nil, d.classifyError(err)
 	}
 	w := writer{d: d, spec: spec, allocated: size}
-	if spec.Length >= uint64(d.cfg.BlobBytes) {
+	if !inLog {
 		file, err := d.blobs.Create(spec)
 		if err != nil {
 			d.space.release(size)
@@ -131,6 +136,9 @@ func (w *logWriter) Commit(ctx context.Context) error {
 	if err := w.checkComplete(); err != nil {
 		return err
 	}
+	if err := w.d.waitForCollector(ctx); err != nil {
+		return w.d.classifyError(err)
+	}
 	w.closed = true
 	w.recordWritten(w.allocated) // the log has already preallocated its segment
 	d, buf, s := w.d, w.buf, w.spec.Shard
@@ -167,6 +175,10 @@ func (w *blobWriter) WriteBlock(ctx context.Context, block []byte, sum uint64) e
 	if err := ctx.Err(); err != nil {
 		return kind.Wrap(kind.Canceled, err, "drive: write %s", w.spec.Shard)
 	}
+	if err := w.d.waitForCollector(ctx); err != nil {
+		return w.d.classifyError(err)
+	}
+	w.d.gc.gate.noteCall(ctx)
 	if err := w.d.checkSpaceForBlock(); err != nil {
 		return w.d.classifyError(err)
 	}

@@ -104,7 +104,7 @@ func FromStatus(s node.Status) *nodepb.Status {
 	return &nodepb.Status{
 		Id: s.ID[:], Path: kind.TruncateMessage(s.Path, MaxStatusStringLen), Out: s.Out, Reason: kind.TruncateMessage(s.Reason, MaxStatusStringLen), ReadOnly: s.ReadOnly,
 		TotalBytes: s.TotalBytes, FreeBytes: s.FreeBytes, Shards: s.Shards, FileSystem: s.FileSystem, ReserveBytes: s.ReserveBytes, Rotational: s.Rotational,
-		ReadErrors: s.ReadErrors,
+		ReadErrors: s.ReadErrors, ReclaimableBytes: s.ReclaimableBytes,
 	}
 }
 
@@ -114,7 +114,7 @@ func ToStatus(m *nodepb.Status) (node.Status, error) {
 	return node.Status{
 		ID: name, Path: m.GetPath(), Out: m.GetOut(), Reason: m.GetReason(), ReadOnly: m.GetReadOnly(),
 		TotalBytes: m.GetTotalBytes(), FreeBytes: m.GetFreeBytes(), Shards: m.GetShards(), FileSystem: m.GetFileSystem(), ReserveBytes: m.GetReserveBytes(), Rotational: m.GetRotational(),
-		ReadErrors: m.GetReadErrors(),
+		ReadErrors: m.GetReadErrors(), ReclaimableBytes: m.GetReclaimableBytes(),
 	}, err
 }
 

@@ -1087,9 +1087,11 @@ type Status struct {
 	// Whether the drive is on a hard disk. Releases up to 0.3.0 always send false.
 	Rotational bool `protobuf:"varint,11,opt,name=rotational,proto3" json:"rotational,omitempty"`
 	// Number of locations with recent failed reads. Releases up to 0.4.0 send 0.
-	ReadErrors    int64 `protobuf:"varint,12,opt,name=read_errors,json=readErrors,proto3" json:"read_errors,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ReadErrors int64 `protobuf:"varint,12,opt,name=read_errors,json=readErrors,proto3" json:"read_errors,omitempty"`
+	// Space that garbage collection can free, in addition to free_bytes. Releases up to 0.4.0 send 0.
+	ReclaimableBytes int64 `protobuf:"varint,13,opt,name=reclaimable_bytes,json=reclaimableBytes,proto3" json:"reclaimable_bytes,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *Status) Reset() {
@@ -1202,6 +1204,13 @@ func (x *Status) GetRotational() bool {
 func (x *Status) GetReadErrors() int64 {
 	if x != nil {
 		return x.ReadErrors
+	}
+	return 0
+}
+
+func (x *Status) GetReclaimableBytes() int64 {
+	if x != nil {
+		return x.ReclaimableBytes
 	}
 	return 0
 }
@@ -1394,7 +1403,7 @@ const file_node_proto_rawDesc = "" +
 	"\x05limit\x18\x03 \x01(\rR\x05limit\"5\n" +
 	"\x05Specs\x12,\n" +
 	"\x05specs\x18\x01 \x03(\v2\x16.holdfast.node.v1.SpecR\x05specs\"\a\n" +
-	"\x05Empty\"\xd2\x02\n" +
+	"\x05Empty\"\xff\x02\n" +
 	"\x06Status\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\fR\x02id\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x10\n" +
@@ -1414,7 +1423,8 @@ const file_node_proto_rawDesc = "" +
 	"rotational\x18\v \x01(\bR\n" +
 	"rotational\x12\x1f\n" +
 	"\vread_errors\x18\f \x01(\x03R\n" +
-	"readErrors\"k\n" +
+	"readErrors\x12+\n" +
+	"\x11reclaimable_bytes\x18\r \x01(\x03R\x10reclaimableBytes\"k\n" +
 	"\bStatuses\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x120\n" +
 	"\x06drives\x18\x02 \x03(\v2\x18.holdfast.node.v1.StatusR\x06drives\x12\x19\n" +

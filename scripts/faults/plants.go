@@ -98,7 +98,7 @@ var plantedBugs = []plantedBug{
 	{"write condition is ignored in versioned buckets", "meta/fsm/put.go", "if err := checkCondition(c.Condition, cur); err != nil {", "if err := checkCondition(c.Condition, cur); err != nil && c.Versioning != metapb.Versioning_ENABLED {", "./object", "TestConcurrentIfNoneMatchHasOneWinner"},
 	{"delete removes only one of several shards", "node/drive/shards.go", "existing = append(existing, s)", "existing = append(existing[:0], s)", "./node/drive", "TestDriveMatchesModel"},
 	{"database writes to a full file system", "node/drive/reserve.go", "free < minFree {", "free < 0 {", "./node/drive", "TestDriveGoesOfflineBeforeBadgerRunsOutOfSpace"},
-	{"drive is opened on a full file system", "node/drive/reserve.go", "return s.allocate(0)", "return nil", "./node/drive", "TestOpenWithoutSpaceLeavesDriveUnchanged"},
+	{"drive is opened on a full file system", "node/drive/reserve.go", "return s.allocate(0, false)", "return nil", "./node/drive", "TestOpenWithoutSpaceLeavesDriveUnchanged"},
 	{"drive stays online after a failed fsync", "node/drive/log/writer.go", "Sync(); err != nil {\n\t\tw.failed = l.fail(err)", "Sync(); err != nil {\n\t\tw.failed = nil", "./node/drive", "TestIOFailureTakesDriveOfflineWithoutDataLoss"},
 	{"drive stays online after a failed read", "node/drive/classify.go", "errors.As(err, &syncErr) || IsDeviceError(err)", "errors.As(err, &syncErr)", "./node/drive", "TestReadErrorTakesDriveOffline"},
 	{"device error is treated as transient", "node/drive/errno.go", "syscall.EINTR, syscall.EAGAIN,", "syscall.EINTR, syscall.EBADMSG, syscall.EAGAIN,", "./node/drive", "TestDeviceErrorsTakeDriveOffline"},

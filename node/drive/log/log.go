@@ -137,6 +137,7 @@ type Log struct {
 	w       writer
 	stopped chan struct{} // closed when the writer goroutine exits
 
+	unused      atomic.Int64 // see UnusedBytes
 	failOnce    sync.Once
 	checkActive atomic.Bool // whether the writer must check that its file still exists
 }
@@ -174,6 +175,7 @@ func openLog(cfg Config, findEnd func(*Log) error) (*Log, error) {
 		l.files.closeAll()
 		return nil, err
 	}
+	l.updateUnused()
 	go l.run()
 	return l, nil
 }

@@ -94,7 +94,22 @@ func (l *Log) commit(batch []entry) []entry {
 		w.preparing = true
 		l.prepareSegment(w.seg.id+1, l.nextSegmentSize(w.size))
 	}
+	l.updateUnused()
 	return batch[b.entries:]
+}
+
+// UnusedBytes returns the disk space that the log has allocated for future records.
+func (l *Log) UnusedBytes() int64 { return l.unused.Load() }
+
+func (l *Log) updateUnused() {
+	w, n := &l.w, int64(0)
+	if w.seg != nil && !w.sealed {
+		n = max(0, w.size-w.pos)
+	}
+	if w.preparing {
+		n += l.nextSegmentSize(w.size)
+	}
+	l.unused.Store(n)
 }
 
 func failEntries(batch []entry, err error) []entry {

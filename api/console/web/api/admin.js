@@ -123,7 +123,7 @@ export async function pollAdmin(session, what, signal) {
  *   wrong_shards?: number, undecided_data?: number, damaged_objects?: number, incomplete?: boolean,
  *   last_complete?: string, nodes?: {began?: string}[]}} scrub
  * @property {{total_bytes: number, free_bytes: number, away_bytes: number, usable_bytes: number,
- *   usable_free_bytes: number, small_object_overhead_bytes?: number}} capacity
+ *   usable_free_bytes: number, reclaimable_bytes?: number, small_object_overhead_bytes?: number}} capacity
  * @property {import('../pages/scheme.js').Schemes} [schemes]
  * @property {{copies: number, wanted_copies: number, lag_ms: number}} [metadata]
  * @property {{kind: string, node: string, drive?: string, message: string}[]} [slow]

@@ -306,7 +306,7 @@ export const texts = {
 
   // Cluster
   'see the cluster': 'den Cluster zu sehen', '{1}, scheme {2}, version {3}': '{1}, Schema {2}, Version {3}', ' at {1}': ' um {1}', 'Cluster limitations': 'Grenzen dieses Clusters', Problems: 'Probleme', 'Mark as lost<span> {1}</span>': '<span>{1}: </span>Aufgeben',
-  'Redundancy{1}': 'Redundanz{1}', Full: 'Voll', Reduced: 'Eingeschränkt', 'Every object has all of its shards.': 'Jedes Objekt hat alle seine Shards.', 'Capacity{1}': 'Kapazität{1}', 'Used space': 'Belegter Platz', '{1} of {2} used on the drives{3}': '{1} von {2} auf den Laufwerken belegt{3}', ', {1} unreachable': ', {1} nicht erreichbar',
+  'Redundancy{1}': 'Redundanz{1}', Full: 'Voll', Reduced: 'Eingeschränkt', 'Every object has all of its shards.': 'Jedes Objekt hat alle seine Shards.', 'Capacity{1}': 'Kapazität{1}', 'Used space': 'Belegter Platz', '{1} of {2} used on the drives{3}{4}': '{1} von {2} auf den Laufwerken belegt{3}{4}', ', {1} reclaimable': ', {1} freigebbar', ', {1} unreachable': ', {1} nicht erreichbar',
   'This is a lower bound, because the state of some data is not known yet': 'Das ist eine Untergrenze, weil der Zustand einiger Daten noch nicht bekannt ist',
   'Fault tolerance{1}': 'Darf noch ausfallen{1}', Nothing: 'Nichts', 'Any {1} can fail': 'Verkraftbar: {1}', 'No drive can fail': 'Kein Laufwerk darf ausfallen', 'No node can fail': 'Kein Knoten darf ausfallen', 'No zone can fail': 'Keine Zone darf ausfallen',
   'Metadata drive': 'Metadatenlaufwerk', 'Hard disk': 'Festplatte',

@@ -57,7 +57,7 @@ export function Cluster({ session }) {
  */
 function Health({ status: s, was }) {
   const { may_fail: may, full } = s.redundancy;
-  const { total_bytes: total, free_bytes: free, away_bytes: away, usable_free_bytes: room } = s.capacity;
+  const { total_bytes: total, free_bytes: free, away_bytes: away, usable_free_bytes: room, reclaimable_bytes: reclaimable = 0 } = s.capacity;
   const safe = Math.min(may.drives.reads, may.drives.writes);
   const tolerances = [tolerance('drive', may.drives), ...(may.nodes ? [tolerance('node', may.nodes)] : []), ...(may.zones ? [tolerance('zone', may.zones)] : [])];
   if (s.redundancy.may_fail_is_lower_bound) {
@@ -69,7 +69,7 @@ function Health({ status: s, was }) {
       <section class="card fact"><h2>Fault tolerance${was}</h2><p class=${safe > 0 ? 'figure' : 'figure warn'}>${safe > 0 ? plural(safe, 'drive') : t`Nothing`}</p>
         <p class="muted small">${[...new Set(tolerances)].join('. ')}.</p></section>
       <section class="card fact"><h2>Capacity${was}</h2><p class="figure">${bytes(room)} free</p>
-        <progress class=${room < 0.1 * s.capacity.usable_bytes ? 'bad' : ''} max=${total || 1} value=${used} aria-label="Used space"></progress><p class="muted small">${bytes(used)} of ${bytes(total)} used on the drives${away > 0 && t`, ${bytes(away)} unreachable`}</p></section>
+        <progress class=${room < 0.1 * s.capacity.usable_bytes ? 'bad' : ''} max=${total || 1} value=${used} aria-label="Used space"></progress><p class="muted small">${bytes(used)} of ${bytes(total)} used on the drives${reclaimable > 0 && t`, ${bytes(reclaimable)} reclaimable`}${away > 0 && t`, ${bytes(away)} unreachable`}</p></section>
     </div>
     ${Boolean(s.placement?.length) && html`<div class="gap"><${Note}><b>Cluster limitations</b><ul>${s.placement?.map((text) => html`<li>${formatServerMessage(text)}</li>`)}</ul></${Note}></div>`}`;
 }
