@@ -38,7 +38,8 @@
 // the replicas' summary of the Raft log (shutdownmarker.go). The rest is verified in the background
 // while the drive serves requests (deferred.go). After a crash, the Raft log is replayed in full,
 // and the shard log from the last position stored in the tables. If the database was lost, the
-// shard log is replayed from the beginning.
+// shard log is replayed from the beginning. That replay stores checkpoints, and resumes if it is
+// interrupted.
 //
 // # The shard log
 //

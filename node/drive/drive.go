@@ -112,6 +112,8 @@ type Config struct {
 
 	hangTimeout       time.Duration // how long a disk call may block before the drive is reported offline
 	deferredWorkDelay time.Duration // delay between Open and the start of the deferred work
+	checkpointBytes   int64         // bytes of the shard log between the checkpoints of a replay
+	sweepWindow       uint64        // blob numbers per pass of reconcileBlobs
 	// allocate, if set, replaces fallocate when kv.Ballast reserves disk space. Only tests set it.
 	allocate func(f *os.File, n int64) error
 }
@@ -154,6 +156,8 @@ func (c *Config) validate() error {
 	if c.hangTimeout == 0 {
 		c.hangTimeout = defaultHangTimeout
 	}
+	c.checkpointBytes = cmp.Or(c.checkpointBytes, defaultCheckpointBytes)
+	c.sweepWindow = cmp.Or(c.sweepWindow, defaultSweepWindow)
 	if c.deferredWorkDelay == 0 {
 		c.deferredWorkDelay = defaultDeferredWorkDelay
 	}
@@ -169,7 +173,7 @@ type Drive struct {
 	lock     io.Closer
 	presence dirIdentity
 	clean    bool // whether the previous shutdown was clean
-	fresh    bool // whether Open created a new database
+	fresh    bool // whether Open created a new database, or resumed the rebuild of its index
 
 	keptDamage error       // see KeptDamage
 	repaired   atomic.Bool // see WasRepaired
@@ -201,6 +205,7 @@ type Drive struct {
 	closed          bool
 	shardLogCorrupt atomic.Bool // whether Open found part of the shard log corrupt or missing
 	corruptEnd      log.Pos     // end of the last corrupt range that Open encountered
+	replayedBytes   int64       // bytes that Open has replayed since the last checkpoint
 	lost            atomic.Bool // see HasLostShards
 	probeMu         sync.Mutex  // serializes probeDisk
 	flushMu         sync.Mutex

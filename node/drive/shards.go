@@ -19,6 +19,15 @@ import (
 	"holdfast/node/sketch"
 )
 
+const (
+	// resumeOverlap is the number of segments that a resumed replay reads again, to refill the index's
+	// window of recent deletions.
+	resumeOverlap = 2
+	// defaultCheckpointBytes is the amount of the shard log that is replayed between checkpoints. A
+	// hard disk reads it in about half a minute.
+	defaultCheckpointBytes = 4 << 30
+)
+
 // openShards opens the index and replays the shard log into it. Blobs that are missing from the
 // index are either recovered immediately or scheduled for cleanup.
 func (d *Drive) openShards(ctx context.Context) error {
@@ -49,6 +58,13 @@ func (d *Drive) openShards(ctx context.Context) error {
 		return err
 	}
 	cfg := d.logConfig(shardsName)
+	rebuild, resumed := d.index.ReplayStatus()
+	if resumed {
+		cfg.Overlap, d.fresh = resumeOverlap, d.fresh || rebuild
+	}
+	if rebuild && !d.clean { // the new index may lack shards that an earlier scrub did not miss
+		searched = log.Pos{}
+	}
 	cfg.AllowGaps, cfg.SegmentBytes = true, cmp.Or(cfg.SegmentBytes, d.space.segmentBytes())
 	cfg.Preallocate = d.cfg.Rotational // zeros would take half of the disk's bandwidth
 	cfg.Salvage = func(from, to log.Pos, cause error) error { return d.skipDamagedRange(from, to, cause, searched) }
@@ -175,7 +191,14 @@ func (d *Drive) replay(pos log.Pos, recordKind uint8, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	return d.index.Replay(op)
+	if err := d.index.Replay(op); err != nil {
+		return err
+	}
+	if d.replayedBytes += op.Bytes; d.replayedBytes < d.cfg.checkpointBytes {
+		return nil
+	}
+	d.replayedBytes = 0
+	return d.index.Checkpoint()
 }
 
 // ReadBlock implements node.Drive.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"holdfast/internal/kind"
@@ -20,6 +19,10 @@ func (d *Drive) path(name string) string { return filepath.Join(d.cfg.Path, name
 // sweepPageSize is the number of index entries read at a time.
 const sweepPageSize = 4096
 
+// defaultSweepWindow is the number of blob numbers that one pass over the index covers. It limits the
+// memory of a sweep to 32 MiB.
+const defaultSweepWindow = 1 << 28
+
 var errUnreadableBlobs = errors.New("drive: some data files are unreadable")
 
 // reconcileBlobs recovers or removes the blob files that are missing from the index. It considers
@@ -30,34 +33,54 @@ var errUnreadableBlobs = errors.New("drive: some data files are unreadable")
 // cluster later removes it as an orphan. Files with bad sectors are kept, and reported at the end
 // with errUnreadableBlobs. All other files are incomplete or obsolete, and are removed.
 func (d *Drive) reconcileBlobs(ctx context.Context, limit uint64, pageDelay time.Duration) error {
-	known, err := d.indexedBlobs(ctx, pageDelay)
-	if err != nil {
-		return err
-	}
-	var unknown []uint64
-	err = d.blobs.ForEachFile(func(n uint64) error {
-		if _, ok := slices.BinarySearch(known, n); !ok && n < limit {
-			unknown = append(unknown, n)
-		}
-		return ctx.Err()
-	})
-	if err != nil {
-		return err
-	}
 	var skipped error
 	var swept sweepCounts
 	defer func() { d.logSweep(swept) }()
-	for _, n := range unknown {
-		if err := ctx.Err(); err != nil {
+	for from := uint64(0); from < limit; {
+		known := newBlobSet(from, min(limit-from, d.cfg.sweepWindow))
+		if err := d.addIndexedBlobs(ctx, known, pageDelay); err != nil {
 			return err
 		}
-		if err := d.adoptOrRemoveBlob(ctx, n, &swept); d.isBadSector(err) {
-			skipped = errUnreadableBlobs
-		} else if err != nil {
+		next := limit // the lowest file number after the window
+		err := d.blobs.ForEachFile(func(n uint64) error {
+			if n >= known.end {
+				next = min(next, n)
+			}
+			if ctx.Err() != nil || !known.lacks(n) {
+				return ctx.Err()
+			}
+			err := d.adoptOrRemoveBlob(ctx, n, &swept)
+			if d.isBadSector(err) {
+				skipped, err = errUnreadableBlobs, nil
+			}
+			return err
+		})
+		if err != nil {
 			return err
 		}
+		from = next
 	}
 	return skipped
+}
+
+// blobSet is a set of blob numbers in the range [from, end).
+type blobSet struct {
+	from, end uint64
+	bits      []byte
+}
+
+func newBlobSet(from, n uint64) blobSet { return blobSet{from, from + n, make([]byte, (n+7)/8)} }
+
+// lacks reports whether n is in the range but not in the set.
+func (s blobSet) lacks(n uint64) bool {
+	return n >= s.from && n < s.end && s.bits[(n-s.from)/8]&(1<<((n-s.from)%8)) == 0
+}
+
+// add adds n to the set, unless it is outside the range.
+func (s blobSet) add(n uint64) {
+	if s.lacks(n) {
+		s.bits[(n-s.from)/8] |= 1 << ((n - s.from) % 8)
+	}
 }
 
 // sweepCounts holds the number of files that a sweep has recovered and removed.
@@ -72,27 +95,20 @@ func (d *Drive) logSweep(counts sweepCounts) {
 	}
 }
 
-// indexedBlobs returns the sorted numbers of all blobs that the index references. It sleeps for
+// addIndexedBlobs adds the numbers of all blobs that the index references to known. It sleeps for
 // pageDelay after each page.
-func (d *Drive) indexedBlobs(ctx context.Context, pageDelay time.Duration) ([]uint64, error) {
-	var known []uint64
+func (d *Drive) addIndexedBlobs(ctx context.Context, known blobSet, pageDelay time.Duration) error {
 	for after := (node.Shard{}); ; {
 		entries, err := d.index.List(ctx, after, sweepPageSize)
-		if err != nil {
-			return nil, err
-		}
-		if len(entries) == 0 {
-			slices.Sort(known)
-			return known, nil
+		if err != nil || len(entries) == 0 {
+			return err
 		}
 		for _, e := range entries {
-			if e.Blob != 0 {
-				known = append(known, e.Blob)
-			}
+			known.add(e.Blob)
 		}
 		after = entries[len(entries)-1].Shard
 		if err := sleep(ctx, pageDelay); err != nil {
-			return nil, err
+			return err
 		}
 	}
 }

@@ -14,34 +14,6 @@ import (
 // ErrClosed means that the index has been closed.
 var ErrClosed = errors.New("index: closed")
 
-// replayState holds the extra state needed to apply ops during a replay.
-type replayState struct {
-	from    log.Pos // records up to this position were already applied
-	start   log.Pos // equal to from, unless this replay resumes an interrupted replay
-	saved   bool    // whether start is stored in Badger
-	deleted map[node.Shard]log.Pos
-}
-
-// Replay applies the next log record during startup. Records that were already applied are skipped.
-func (idx *Index) Replay(op Op) error {
-	if !idx.replaying.from.Less(op.Pos) {
-		return nil
-	}
-	if r := idx.replaying; !r.saved {
-		start := make([]byte, posLen)
-		putPos(start, r.start)
-		if err := idx.setKey([]byte(replayKey), start); err != nil {
-			return fmt.Errorf("index: start the replay: %w", err)
-		}
-		r.saved = true
-	}
-	idx.pending = append(idx.pending, op)
-	if len(idx.pending) < maxTxnOps {
-		return nil
-	}
-	return idx.applyPending()
-}
-
 // applyPending applies all pending ops on the calling goroutine.
 func (idx *Index) applyPending() error {
 	for {
@@ -307,8 +279,10 @@ func (idx *Index) applyOp(c *batchChanges, op *Op) error {
 		return err
 	}
 	if op.Kind == Copy && !idx.isValidCopy(e, old) {
-		if old == nil {
+		if r := idx.replaying; old == nil && r == nil {
 			c.stale = append(c.stale, staleCopyDeletion(e))
+		} else if old == nil && r.isDeleted(e) && len(r.stale) < maxStaleCopies {
+			r.stale[staleCopyDeletion(e)] = struct{}{}
 		}
 		return nil
 	}
@@ -323,19 +297,9 @@ func (idx *Index) applyOp(c *batchChanges, op *Op) error {
 	return nil
 }
 
-// isValidCopy reports whether to apply a record that garbage collection has copied. The existing
-// argument is the shard's current entry, or nil. See "Copies and deletions" in the package comment.
-func (idx *Index) isValidCopy(copied, existing *Entry) bool {
-	r := idx.replaying
-	if r == nil || !r.start.Less(copied.Origin) {
-		return existing != nil && existing.Origin == copied.Origin
-	}
-	return !copied.Origin.Less(r.deleted[copied.Shard]) && (existing == nil || !copied.Origin.Less(existing.Origin))
-}
-
 func (idx *Index) applyDeletion(c *batchChanges, d Deletion) error {
-	if r := idx.replaying; r != nil && r.deleted[d.Shard].Less(d.At) {
-		r.deleted[d.Shard] = d.At
+	if r := idx.replaying; r != nil {
+		r.addDeletion(d)
 	}
 	old, err := getEntry(c.txn, d.Shard)
 	if err != nil || old == nil || !old.Origin.Less(d.At) {

@@ -52,4 +52,8 @@
 // contains the shard with that origin. Otherwise the shard has been deleted. A copy with a later
 // origin is valid unless a replayed deletion covers it. An interrupted replay keeps its start when
 // it resumes, because the original records of later copies may no longer exist.
+//
+// A copy follows the deletion of its shard only if the two were written concurrently. Such a stale
+// copy is followed by a second deletion, unless the process crashed first. A replay therefore keeps
+// only the most recent deletions in memory, and adds the second deletion if it is missing.
 package index

@@ -45,7 +45,7 @@ type Config struct {
 	OnApplied func(bytes int64)
 	// OnStaleCopy, if set, is called on the apply goroutine when garbage collection has copied a
 	// shard that has since been deleted. It must append the given deletion to the log, so that the
-	// copy is followed by a deletion record.
+	// copy is followed by a deletion record. Start calls it for replayed copies that lack that record.
 	OnStaleCopy func(Deletion)
 	// OnFailure is called when Badger or FreeBlob fails. The index then stops applying ops.
 	OnFailure func(error)
@@ -100,7 +100,7 @@ func Open(cfg Config) (*Index, error) {
 	if err := errors.Join(x.readState(txn), x.readStats(txn), txn.Err()); err != nil {
 		return nil, fmt.Errorf("index: open: %w", err)
 	}
-	x.replaying = &replayState{from: x.state.applied, start: x.state.applied, deleted: make(map[node.Shard]log.Pos)}
+	x.replaying = &replayState{from: x.state.applied, start: x.state.applied, stale: make(map[Deletion]struct{})}
 	start, err := readFixedLenValue(txn, []byte(replayKey), posLen)
 	if err != nil {
 		return nil, fmt.Errorf("index: open: %w", err)
@@ -173,11 +173,17 @@ func (idx *Index) Start() error {
 			return fmt.Errorf("index: finish the replay: %w", err)
 		}
 	}
+	stale := idx.replaying.stale
 	idx.replaying = nil
 	idx.timer = time.AfterFunc(time.Hour, idx.wake)
 	idx.timer.Stop()
 	idx.started = true
 	go idx.run()
+	for d := range stale {
+		if idx.cfg.OnStaleCopy != nil {
+			idx.cfg.OnStaleCopy(d)
+		}
+	}
 	return nil
 }
 

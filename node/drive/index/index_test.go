@@ -342,3 +342,35 @@ func TestResumedReplayAcceptsCopiesFromCollectedSegments(t *testing.T) {
 	f := openIndex(t, db, copyOp(logPos(3, 100), 2, 0, logPos(1, 100)))
 	f.wantLocation(t, 2, logPos(3, 100))
 }
+
+func TestReplayKeepsBoundedNumberOfDeletions(t *testing.T) {
+	var r replayState
+	deletion := func(n int) Deletion {
+		d := Deletion{At: logPos(2, int64(8*n))}
+		d.Shard.Data[0], d.Shard.Data[1], d.Shard.Data[2] = byte(n), byte(n>>8), byte(n>>16)
+		return d
+	}
+	for n := range 5 * deletionWindow {
+		r.addDeletion(deletion(n))
+		if e := (Entry{Spec: node.Spec{Shard: deletion(max(0, n-deletionWindow)).Shard}, Origin: logPos(1, 0)}); !r.isDeleted(&e) {
+			t.Fatalf("a recent deletion was dropped after %d deletions", n)
+		}
+	}
+	if n := len(r.deleted) + len(r.deletedEarlier); n > 2*deletionWindow {
+		t.Errorf("%d deletions are in memory", n)
+	}
+}
+
+func TestReplayAddsMissingDeletionOfStaleCopy(t *testing.T) {
+	f := openIndex(t, openTestDB(t),
+		deleteOp(logPos(2, 104), 1, logPos(2, 104)),
+		deleteOp(logPos(2, 208), 2, logPos(2, 208)),
+		copyOp(logPos(2, 304), 1, 0, logPos(1, 104)),
+		deleteOp(logPos(2, 800), 1, logPos(1, 105)),
+		copyOp(logPos(2, 904), 2, 0, logPos(1, 504))) // the process crashed before the second deletion
+	f.wantLocation(t, 1, log.Pos{})
+	f.wantLocation(t, 2, log.Pos{})
+	if len(f.stale) != 1 || f.stale[0] != (Deletion{testShard(2), logPos(1, 505)}) {
+		t.Errorf("stale copies reported: %v", f.stale)
+	}
+}

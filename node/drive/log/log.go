@@ -84,6 +84,9 @@ type Config struct {
 	// ErrCorrupt or vfs.ErrUnreadable. An unreadable range is never overwritten, so ScanRange can
 	// read it later. Continuing after an unreadable end of the log requires AllowGaps.
 	Salvage SkipFunc
+	// Overlap, if positive, makes Open start the replay at the beginning of a segment, that many
+	// segments before the requested position. Progress then covers the entire log.
+	Overlap int
 	// OnProgress, if set, is called before each read of a replay, with the number of bytes that have
 	// been replayed and their total. If it returns an error, Open fails with that error.
 	OnProgress func(done, total int64) error

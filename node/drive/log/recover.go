@@ -44,8 +44,14 @@ func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error
 	if err != nil {
 		return err
 	}
+	if r.cfg.Overlap > 0 && start < len(r.ids) {
+		start, r.from = max(0, start-r.cfg.Overlap), Pos{}
+	}
 	for _, s := range r.files.list()[start:] {
 		r.total += s.Bytes
+	}
+	if r.cfg.Overlap > 0 {
+		r.done, r.total = r.Bytes()-r.total, r.Bytes()
 	}
 	for i := start; i < len(r.ids); i++ {
 		if i > 0 && r.ids[i] != r.ids[i-1]+1 {
