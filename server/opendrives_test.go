@@ -3,6 +3,7 @@
 package server
 
 import (
+	"errors"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -11,10 +12,13 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"holdfast/cluster/reopen"
 	"holdfast/erasure"
+	"holdfast/internal/id"
 	"holdfast/internal/vfs"
+	"holdfast/node"
 	"holdfast/node/drive"
 )
 
@@ -83,4 +87,55 @@ func TestLateMountIsRetriedAfterTransientError(t *testing.T) {
 		t.Fatal(err)
 	}
 	waitForServedDrive(t, served)
+}
+
+func TestOtherDrivesOpenWhileOneRebuildsItsIndex(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	cfg := &config{Config: Config{CertsDir: filepath.Join(dir, "certs"), Scheme: erasure.Scheme{K: 2, M: 1}, Logger: slog.New(slog.DiscardHandler)}}
+	for _, name := range []string{"a", "b", "c"} {
+		cfg.Data = append(cfg.Data, filepath.Join(dir, name))
+	}
+	s, err := openStorage(t.Context(), cfg, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	slow, spec := s.drives[0].Status().Path, node.Spec{Shard: node.Shard{Data: id.Data{1}}, K: 2, M: 1, BlockLen: 4096}
+	w, err := s.drives[0].Create(t.Context(), spec)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(w.Commit(t.Context()), s.close(), os.RemoveAll(filepath.Join(slow, "badger"))); err != nil {
+		t.Fatal(err)
+	}
+	allowRead := make(chan struct{})
+	cfg.Drive.FS = vfs.NewFaulty(vfs.OS{}, func(call vfs.Call) vfs.Fault {
+		if call.Op == vfs.OpRead && strings.HasPrefix(call.Path, filepath.Join(slow, "shards")) {
+			<-allowRead
+		}
+		return vfs.Fault{}
+	})
+	if s, err = openStorage(t.Context(), cfg, nil); err != nil {
+		t.Fatal(err)
+	}
+	if len(s.drives) != 2 {
+		t.Errorf("%d drives are open, want 2", len(s.drives))
+	}
+	for range 2 { // the first read precedes the replay
+		select {
+		case allowRead <- struct{}{}:
+		case <-time.After(testTimeout):
+			t.Fatal("the shard log is not being read")
+		}
+	}
+	if unopened := s.unopened.list(); len(unopened) != 1 || !strings.Contains(unopened[0].Reason, "rebuilding its shard index") {
+		t.Errorf("status reports %v", unopened)
+	}
+	close(allowRead)
+	served := make(chan *drive.Drive, 1)
+	s.startReopener(func(d *drive.Drive) { served <- d }, s.localDriveStatuses, s.host.Status)
+	_, err = waitForServedDrive(t, served).Stat(t.Context(), spec.Shard)
+	if err := errors.Join(err, s.close()); err != nil {
+		t.Fatal(err)
+	}
 }
