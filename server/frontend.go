@@ -36,6 +36,14 @@ const (
 	bodyTimeout = 30 * time.Second
 )
 
+// Scripts often send their first request as soon as a single server is live, and do not retry it. The
+// server therefore holds requests during the first maxStartHold of its start. A cluster node does not,
+// because its clients can use another node.
+const (
+	maxStartHold      = 5 * time.Second
+	startPollInterval = 20 * time.Millisecond
+)
+
 // frontend routes HTTP requests. Paths under /-/ go to the operational endpoints and the admin API.
 // Form POST requests go to IAM and STS, and all other requests go to S3.
 type frontend struct {
@@ -43,6 +51,7 @@ type frontend struct {
 	domains     []string                     // base domains of virtual-hosted buckets; see s3.ParseDomains
 	apis        atomic.Pointer[handlers]     // nil until the engine has started
 	earlyAdmin  atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
+	holdUntil   time.Time                    // until when a request waits for the engine to start, instead of failing
 	bodyTimeout time.Duration                // 0 means the default
 	// audit is the audit log for all APIs except S3, which writes its own entries. The audit and
 	// client fields must be set before the handlers are stored in apis.
@@ -105,6 +114,9 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	ours := strings.HasPrefix(r.URL.Path, OperationsPrefix) && !hosted
 	forAdmin := ours && strings.HasPrefix(r.URL.Path, admin.Prefix)
 	h := f.apis.Load()
+	for h == nil && !ours && time.Now().Before(f.holdUntil) && wait.Sleep(r.Context(), startPollInterval) == nil {
+		h = f.apis.Load()
+	}
 	forIAM := r.URL.Path == "/" && (iam.IsSignedRequest(r) || !hosted && iam.IsUnsignedSTSRequest(r))
 	if ours || h == nil || forIAM { // api/s3 manages its own deadlines
 		f.setBodyDeadline(w, r)

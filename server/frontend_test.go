@@ -4,6 +4,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
 // On a bucket's host name, a path that starts with /-/ is an object key and not an operational
@@ -118,5 +120,18 @@ func TestStoppingServerClosesConnectionsAfterResponses(t *testing.T) {
 			t.Errorf("got Connection %q, want %q", got, want)
 		}
 		f.operations.stopping.Store(true)
+	}
+}
+
+func TestStartingServerHoldsRequestsBriefly(t *testing.T) {
+	for startsAfter, want := range map[time.Duration]int{time.Second: http.StatusOK, 2 * maxStartHold: http.StatusServiceUnavailable} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &frontend{operations: &opsHandler{}, holdUntil: time.Now().Add(maxStartHold)}
+			defer time.AfterFunc(startsAfter, func() { f.start(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), nil, nil) }).Stop()
+			w := httptest.NewRecorder()
+			if f.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/bucket", http.NoBody)); w.Code != want {
+				t.Errorf("the engine starts after %s: status %d, want %d", startsAfter, w.Code, want)
+			}
+		})
 	}
 }

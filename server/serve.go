@@ -204,6 +204,9 @@ func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	}
 	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}
 	s.frontend = &frontend{domains: s.cfg.Domains, operations: ops}
+	if !s.cfg.Network.Enabled() {
+		s.frontend.holdUntil = time.Now().Add(maxStartHold)
+	}
 	s.http = newHTTPServer(s.frontend, s.cfg.Logger)
 	s.http.ConnState = l.ConnState
 	s.address = l.Addr().String()
