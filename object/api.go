@@ -373,6 +373,9 @@ type ListVersionsRequest struct {
 	Bucket, Prefix, Delimiter, KeyAfter, VersionAfter string
 	AfterPrefix                                       bool
 	Limit                                             int
+	// WithReplication requests VersionEntry.Replication. It is ignored below release.Deliveries,
+	// because older nodes do not list the time of a version's last change.
+	WithReplication bool
 }
 
 // VersionEntry describes a version or delete marker in a listing. If CommonPrefix is set, Key holds
@@ -386,6 +389,8 @@ type VersionEntry struct {
 	Away         bool // the data is still at the import source
 	Customer     bool // the data at the import source is encrypted with SSE-C
 	Sealed       bool // encrypted with SSE-C, wherever the data is
+	// Replication is nil unless ListVersionsRequest.WithReplication took effect.
+	Replication *ReplicationState
 }
 
 // VersionsPage is a page of versions, sorted by key and then from newest to oldest. NextVersion

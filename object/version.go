@@ -157,13 +157,17 @@ func (e *Engine) ListVersions(ctx context.Context, r ListVersionsRequest) (Versi
 	if err != nil {
 		return VersionsPage{}, err
 	}
-	entries, more, err := e.listVersionEntries(ctx, b, r, false)
+	withReplication := r.WithReplication && e.TracksDeliveries()
+	entries, more, err := e.listVersionEntries(ctx, b, r, withReplication)
 	if err != nil {
 		return VersionsPage{}, err
 	}
 	page := VersionsPage{More: more, Entries: make([]VersionEntry, len(entries))}
 	for i, en := range entries {
 		page.Entries[i] = newVersionEntry(en)
+		if withReplication {
+			page.Entries[i].Replication = newReplicationState(en)
+		}
 	}
 	if n := len(entries); n > 0 && !entries[n-1].CommonPrefix {
 		page.NextVersion = versionMarker(entries[n-1])

@@ -3,6 +3,7 @@ package outbox
 import (
 	"cmp"
 	"context"
+	"errors"
 	"strings"
 
 	"holdfast/internal/wait"
@@ -47,7 +48,8 @@ func (g *group) buildAck() (ack *metapb.AckEvents, boxes []*outboxState, more bo
 	ack = &metapb.AckEvents{}
 	left := uint64(maxAcked)
 	for _, b := range g.boxes {
-		n := b.next - min(b.next, b.acked)
+		limit := b.ackLimit()
+		n := limit - min(limit, b.acked)
 		switch {
 		case n == 0:
 			continue
@@ -59,7 +61,7 @@ func (g *group) buildAck() (ack *metapb.AckEvents, boxes []*outboxState, more bo
 		left -= n
 		ack.Acked = append(ack.Acked, &metapb.Acked{Bucket: b.bucket[:], Target: b.target, Next: b.acked + n})
 		boxes = append(boxes, b)
-		more = more || b.acked+n < b.next
+		more = more || b.acked+n < limit
 	}
 	for target, n := range g.targetUpdates {
 		ack.States = append(ack.States, &metapb.TargetState{Target: target, SuccessMs: n.successMs, ErrorMs: n.errorMs, Error: n.reason})
@@ -91,9 +93,13 @@ func (g *group) markAcked(ack *metapb.AckEvents, boxes []*outboxState) {
 // maxErrorBytes is the maximum length of a stored error message.
 const maxErrorBytes = 500
 
-// recordDelivery records the result of a delivery attempt. deniedErr must be nil or wrap ErrDenied.
-// g.mu must be held.
-func (g *group) recordDelivery(target string, delivered int, err, deniedErr error) {
+// recordDelivery records the result of a delivery attempt. It returns err, or nil if err is a
+// denial, which needs no retry. g.mu must be held.
+func (g *group) recordDelivery(target string, delivered int, err error) error {
+	var deniedErr error
+	if errors.Is(err, ErrDenied) {
+		deniedErr, err = err, nil
+	}
 	n := g.targetUpdates[target]
 	if n == nil {
 		n = &targetUpdate{}
@@ -110,4 +116,5 @@ func (g *group) recordDelivery(target string, delivered int, err, deniedErr erro
 	if g.ctx.Err() == nil {
 		g.runner.recordAttempt(target, delivered, err)
 	}
+	return err
 }

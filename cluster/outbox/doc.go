@@ -4,6 +4,7 @@
 //	outbox   the queue of one bucket's events for one target, stored in a group (see meta/fsm)
 //	target   a receiver defined by the operator, such as a webhook
 //	worker   the goroutine that delivers one group's outboxes to one target
+//	lane     the events for a key with a large object to replicate, which bypass the worker
 //
 // The leader of a group delivers the group's events, and acknowledges them about once a second. The
 // guarantees are:
@@ -14,6 +15,8 @@
 //     sent only after all earlier events for its key were delivered. Receivers can use an event's
 //     sequencer field to detect duplicates.
 //  3. An unreachable target delays only its own workers, and never blocks a write.
+//  4. The replication of a large object delays only later events for its key, as long as the lanes
+//     have capacity. The events after it stay in the outbox until it has been delivered.
 //
 // The outboxes are the only persistent state, and a new leader resumes by reading them. In normal
 // operation no reads are needed, because the replica passes each applied event to

@@ -24,6 +24,8 @@ type group struct {
 	mu            sync.Mutex
 	boxes         map[outboxKey]*outboxState
 	workers       map[string]*targetWorker
+	laneQueues    map[string]*laneQueue    // by target
+	deferred      int                      // events in lanes
 	buffered      int                      // events in memory
 	unacked       int                      // events delivered but not yet acknowledged
 	targetUpdates map[string]*targetUpdate // stored with the next acknowledgment

@@ -1,8 +1,9 @@
 package outbox
 
 import (
-	"hash/fnv"
 	"sync"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // SendInKeyOrder calls the send function for each event index from 0 to n-1. Events with the same
@@ -10,39 +11,43 @@ import (
 // fails, SendInKeyOrder returns the lowest failed index and the error for that index. Otherwise it
 // returns n.
 func SendInKeyOrder(n, concurrency int, key func(int) string, send func(int) error) (int, error) {
-	lanes := make([][]int, concurrency)
+	var starts []int // index of each key's first event
+	byKey := map[string][]int{}
 	for i := range n {
-		h := fnv.New32a()
-		_, _ = h.Write([]byte(key(i)))
-		row := int(h.Sum32()) % concurrency
-		lanes[row] = append(lanes[row], i)
+		k := key(i)
+		if byKey[k] == nil {
+			starts = append(starts, i)
+		}
+		byKey[k] = append(byKey[k], i)
 	}
 	var (
-		mu     sync.Mutex
-		failed error
-		first  = n // index of the first failed event
-		wg     sync.WaitGroup
+		mu      sync.Mutex
+		failed  error
+		first   = n // index of the first failed event
+		senders errgroup.Group
 	)
-	for _, row := range lanes {
-		wg.Go(func() {
-			for _, i := range row {
-				mu.Lock()
-				pastFailure := first < i
-				mu.Unlock()
-				if pastFailure { // events after a failure are resent anyway
-					return
-				}
-				if err := send(i); err != nil {
-					mu.Lock()
-					defer mu.Unlock()
-					if i < first {
-						first, failed = i, err
-					}
-					return
-				}
+	sendKey := func(indexes []int) {
+		for _, i := range indexes {
+			mu.Lock()
+			pastFailure := first < i
+			mu.Unlock()
+			if pastFailure { // events after a failure are resent anyway
+				return
 			}
-		})
+			if err := send(i); err != nil {
+				mu.Lock()
+				defer mu.Unlock()
+				if i < first {
+					first, failed = i, err
+				}
+				return
+			}
+		}
 	}
-	wg.Wait()
+	senders.SetLimit(concurrency)
+	for _, start := range starts {
+		senders.Go(func() error { sendKey(byKey[key(start)]); return nil })
+	}
+	_ = senders.Wait() // errors are collected in failed
 	return first, failed
 }

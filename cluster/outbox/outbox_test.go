@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/testsupport/metatest"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/internal/wait"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -39,6 +40,8 @@ type testCluster struct {
 	missed      []string          // events delivered out of order
 	sent        map[string]int    // number of events created, by key
 	gone        map[string]string // targets that were removed
+	bulk        bool              // put writes large objects
+	bulkTime    time.Duration     // how long the delivery of a large object takes
 }
 
 // testNode runs a Runner and implements its Groups and Receiver.
@@ -69,6 +72,9 @@ func (n *testNode) Deliver(ctx context.Context, target string, events []*metapb.
 	}
 	for i, e := range events {
 		time.Sleep(time.Millisecond) // network latency
+		if IsBulk(e) {
+			_ = wait.Sleep(ctx, w.bulkTime) // ctx is checked below
+		}
 		if ctx.Err() != nil {
 			return i, ctx.Err()
 		}
@@ -85,7 +91,7 @@ func (n *testNode) Deliver(ctx context.Context, target string, events []*metapb.
 			w.mu.Unlock()
 			return i, err
 		}
-		number := int(e.Size)
+		number := int(e.Size % minBulkBytes)
 		if number > w.sequence[e.Key]+1 {
 			w.missed = append(w.missed, fmt.Sprintf("%s: %d after %d", e.Key, number, w.sequence[e.Key]))
 		}
@@ -146,13 +152,17 @@ func (c *testCluster) put(key int, keep uint32) {
 	name := fmt.Sprint("key", key)
 	c.sent[name]++
 	version := fmt.Appendf(nil, "%08d%08d", key, c.sent[name])
+	event, size := "put", uint64(c.sent[name])
+	if c.bulk {
+		event, size = ReplicaEvent+"Put", size+minBulkBytes
+	}
 	var to []*metapb.Subscriber
 	for _, target := range c.targets {
-		to = append(to, &metapb.Subscriber{Target: target, Name: "put"})
+		to = append(to, &metapb.Subscriber{Target: target, Name: event})
 	}
 	_, err := c.Apply(c.t.Context(), uint32(key%groupCount)+1, &metapb.Command{NowMs: time.Now().UnixMilli(), Bucket: bucketID(key % 2), Key: name,
 		Outgoing: &metapb.Outgoing{Keep: keep, KeepAll: MaxEventsPerGroup, Subscribers: to},
-		Op:       &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: version, Size: uint64(c.sent[name])}}}})
+		Op:       &metapb.Command_PutVersion{PutVersion: &metapb.PutVersion{Manifest: &metapb.Manifest{VersionId: version, Size: size}}}})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -199,7 +209,7 @@ func (c *testCluster) checkAllDelivered() {
 }
 
 // TestDeliverySurvivesRandomFailures checks completeness and ordering while the target fails,
-// leadership changes and nodes restart.
+// leadership changes and nodes restart. Every other seed includes large objects.
 func TestDeliverySurvivesRandomFailures(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(8) {
@@ -214,7 +224,9 @@ func TestDeliverySurvivesRandomFailures(t *testing.T) {
 				return nil
 			}
 			w.mu.Unlock()
+			w.bulkTime = 300 * time.Millisecond
 			for range 3000 {
+				w.bulk = seed%2 == 1 && random.IntN(30) == 0
 				w.put(random.IntN(10), MaxEventsPerOutbox)
 				switch random.IntN(150) {
 				case 0:

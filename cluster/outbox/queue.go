@@ -14,12 +14,15 @@ type outboxKey struct {
 // outboxState is the in-memory state of one outbox. It is guarded by the group's mutex.
 type outboxState struct {
 	outboxKey
-	next     uint64          // position of the next event to deliver, or 0 if it must be read from the group
+	next     uint64          // position of the next event to deliver or defer, or 0 if it must be read from the group
 	acked    uint64          // all earlier positions are acknowledged
 	tail     uint64          // position after the newest known event
 	buffered []*metapb.Event // consecutive events starting at next; the rest are only in the group's tables
-	oldestMs int64           // time of the oldest undelivered event in Unix milliseconds, or 0 if unknown
+	oldestMs int64           // time of the event at next in Unix milliseconds, or 0 if unknown
 	dropped  uint64          // last known count of events dropped by the group
+
+	lanes    map[string]*lane // undelivered events before next, by key
+	deferred int              // number of events in lanes
 
 	queued     bool // in its worker's queue
 	rejections int  // consecutive times that the target rejected the bucket
@@ -49,7 +52,7 @@ func (s *outboxState) bufferedPage() []*metapb.Event {
 	return s.buffered[:min(len(s.buffered), maxEventsPerPage)]
 }
 
-// advanceTo marks all events before the given position as delivered. It returns the number of
+// advanceTo marks all events before the given position as delivered or deferred. It returns the number of
 // events released from the buffer.
 func (s *outboxState) advanceTo(position uint64) (freed int) {
 	s.next = max(s.next, position)
@@ -79,5 +82,16 @@ func (s *outboxState) backlog() uint64 {
 	if s.next == 0 {
 		return 0
 	}
-	return s.tail - min(s.tail, s.next)
+	return s.tail - min(s.tail, s.next) + uint64(s.deferred)
+}
+
+// oldestUndeliveredMs returns the time of the oldest undelivered event, or 0 if it is unknown.
+func (s *outboxState) oldestUndeliveredMs() int64 {
+	oldest := s.oldestMs
+	for _, l := range s.lanes {
+		if t := l.events[0].TimeMs; oldest == 0 || t < oldest {
+			oldest = t
+		}
+	}
+	return oldest
 }

@@ -71,7 +71,8 @@ func (r *Runner) claimGroup(ctx context.Context, groupNum uint32) *group {
 	if term == 0 || r.groups[groupNum] != nil {
 		return nil
 	}
-	g := &group{runner: r, number: groupNum, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{}, targetUpdates: map[string]*targetUpdate{}, ackNow: make(chan struct{}, 1)}
+	g := &group{runner: r, number: groupNum, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{},
+		laneQueues: map[string]*laneQueue{}, targetUpdates: map[string]*targetUpdate{}, ackNow: make(chan struct{}, 1)}
 	g.ctx, g.cancel = context.WithCancel(ctx)
 	r.groups[groupNum] = g
 	return g

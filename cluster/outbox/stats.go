@@ -68,8 +68,8 @@ func (r *Runner) Stats() map[string]TargetStats {
 			if n := b.backlog(); n > 0 {
 				c := out[b.target]
 				c.Backlog += n
-				if b.oldestMs > 0 {
-					c.Behind = max(c.Behind, now.Sub(time.UnixMilli(b.oldestMs)))
+				if oldest := b.oldestUndeliveredMs(); oldest > 0 {
+					c.Behind = max(c.Behind, now.Sub(time.UnixMilli(oldest)))
 				}
 				out[b.target] = c
 			}

@@ -105,37 +105,52 @@ func (g *group) deliverPage(box *outboxState) (delivered int, more bool, err err
 	if err != nil || len(page) == 0 {
 		return 0, false, err
 	}
-	delivered, err = g.runner.cfg.Receiver.Deliver(g.ctx, box.target, page)
+	g.mu.Lock()
+	direct, deferred := box.splitPage(page)
+	g.mu.Unlock()
+	if len(direct) > 0 {
+		delivered, err = g.runner.cfg.Receiver.Deliver(g.ctx, box.target, direct)
+	}
 	if errors.Is(err, ErrNoTarget) {
-		more, err = g.dropEvents(box, page)
-		return 0, more, err
+		return 0, true, g.dropEvents(box, page)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	var denied error
-	if errors.Is(err, ErrDenied) {
-		denied, err = err, nil
+	end := page[len(page)-1].Position + 1
+	if delivered < len(direct) {
+		end = direct[delivered].Position
 	}
+	for _, e := range deferred {
+		if e.Position < end {
+			g.deferEvent(box, e)
+		}
+	}
+	g.buffered -= box.advanceTo(end)
 	if delivered > 0 {
 		box.rejections = 0
-		g.buffered -= box.advanceTo(page[delivered-1].Position + 1)
-		if g.unacked += delivered; g.unacked >= maxAcked/2 {
+		if g.unacked += delivered; g.unacked >= maxAcked/2 && len(box.lanes) == 0 {
 			g.requestAck()
 		}
+	}
+	if len(direct) > 0 {
+		err = g.recordDelivery(box.target, delivered, err)
 	}
 	if err != nil {
 		g.buffered -= box.clearBuffer() // free the memory, because the outage may be long
 	}
-	g.recordDelivery(box.target, delivered, err, denied)
-	return delivered, box.backlog() > 0, err
+	return delivered, box.tail > box.next, err
 }
 
 // nextPage returns the next events of an outbox. It takes them from the buffer if possible, and
-// otherwise queries the group.
+// otherwise queries the group. It returns no events while the outbox's lanes are full.
 func (g *group) nextPage(box *outboxState) ([]*metapb.Event, error) {
 	g.mu.Lock()
 	page, from, tail := box.bufferedPage(), box.next, box.tail
+	full := g.lanesAreFull(box)
 	g.mu.Unlock()
+	if full {
+		return nil, nil
+	}
 	if len(page) > 0 {
 		return page, nil
 	}
@@ -183,13 +198,16 @@ func (g *group) recordOverflow(box *outboxState, stored *metapb.Outbox, remainin
 }
 
 // dropEvents discards a page of events whose target was removed.
-func (g *group) dropEvents(box *outboxState, page []*metapb.Event) (more bool, err error) {
+func (g *group) dropEvents(box *outboxState, page []*metapb.Event) error {
 	end := page[len(page)-1].Position + 1
+	g.mu.Lock()
+	start := min(page[0].Position, box.ackLimit(), box.acked+maxAcked) // one command removes a limited number of events
+	g.mu.Unlock()
 	ack := &metapb.AckEvents{Acked: []*metapb.Acked{
-		{Bucket: box.bucket[:], Target: box.target, Next: page[0].Position}, // earlier events were delivered
+		{Bucket: box.bucket[:], Target: box.target, Next: start}, // earlier events were delivered
 		{Bucket: box.bucket[:], Target: box.target, Next: end, Dropped: true}}}
 	if err := g.commitAck(g.ctx, ack); err != nil {
-		return false, err
+		return err
 	}
 	g.runner.cfg.Logger.Warn("dropping events for a removed target; delete the target from the bucket's notification configuration",
 		"target", box.target, "bucket", page[0].GetSource().GetBucket(), "events", len(page))
@@ -197,9 +215,9 @@ func (g *group) dropEvents(box *outboxState, page []*metapb.Event) (more bool, e
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.buffered -= box.advanceTo(end)
-	box.acked = max(box.acked, end)
+	box.acked = max(box.acked, min(end, start+maxEventsPerPage))
 	box.dropped += uint64(len(page))
-	return box.backlog() > 0, nil
+	return nil
 }
 
 func (g *group) commitAck(ctx context.Context, ack *metapb.AckEvents) error {

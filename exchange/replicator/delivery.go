@@ -36,6 +36,10 @@ type outcome struct {
 	deliveries map[string]metapb.Delivery
 }
 
+// errPastFailure means that an event was not sent, because an earlier event failed while it was
+// waiting for the limiter. SendAll returns the error of that earlier event.
+var errPastFailure = errors.New("an earlier event has failed")
+
 // SendAll replicates the versions referenced by the events of one bucket. Events for the same key
 // are sent in order, and events for different keys are sent concurrently. SendAll returns the
 // number of events that were handled, counting from the start of the slice.
@@ -49,17 +53,29 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 		mu      sync.Mutex
 		updates []object.UpdateRequest
 		denied  error
+		failed  = len(events) // lowest index of a failed event
 	)
-	n, err := outbox.SendInKeyOrder(len(events), maxConcurrentKeys, func(i int) string { return events[i].Key }, func(i int) error {
-		var out outcome
-		u, err := p.replicateEvent(ctx, events[i], &out)
-		mu.Lock()
-		defer mu.Unlock()
-		if u != nil {
-			updates = append(updates, *u)
-		}
-		denied = cmp.Or(denied, out.denied)
-		return err
+	n, err := outbox.SendInKeyOrder(len(events), maxConcurrency, func(i int) string { return events[i].Key }, func(i int) error {
+		return p.limiter.run(ctx, events[i], func() (sent bool, err error) {
+			mu.Lock()
+			pastFailure := failed < i
+			mu.Unlock()
+			if pastFailure {
+				return false, errPastFailure
+			}
+			var out outcome
+			u, err := p.replicateEvent(ctx, events[i], &out)
+			mu.Lock()
+			defer mu.Unlock()
+			if u != nil {
+				updates = append(updates, *u)
+			}
+			if err != nil {
+				failed = min(failed, i)
+			}
+			denied = cmp.Or(denied, out.denied)
+			return out.status == replication.Completed && out.rule != nil, err
+		})
 	})
 	if len(updates) > 0 {
 		if err := p.engine.RecordReplicationStatus(ctx, events[0].GetSource().GetBucket(), updates); err != nil && !kind.Is(err, kind.NoSuchBucket) {

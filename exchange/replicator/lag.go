@@ -3,44 +3,11 @@ package replicator
 import (
 	"context"
 	"encoding/json"
-	"slices"
 	"time"
 
 	"holdfast/internal/kind"
 	"holdfast/meta/documents"
-	"holdfast/proto/metapb"
 )
-
-// updateFromOutboxes updates s to reflect the state of its bucket's outboxes. It returns the number
-// of queued versions and reports whether s changed.
-func (s *Scan) updateFromOutboxes(outboxes []*metapb.Outbox, now time.Time) (queued uint64, changed bool) {
-	oldest, dropped := now, false
-	for _, box := range outboxes {
-		if box.BucketName != s.Bucket || !slices.Contains(s.Targets, box.Target) {
-			continue
-		}
-		queued += box.Next - box.First
-		if t := time.UnixMilli(box.OldestMs).UTC(); box.OldestMs > 0 && t.Before(oldest) {
-			oldest = t
-		}
-		dropped = dropped || box.DroppedMs > s.Began.UnixMilli()
-	}
-	switch {
-	case dropped: // rescan the bucket to recover the dropped events
-		since := s.Since
-		if !s.Delivered.IsZero() || since.IsZero() {
-			// Approximate the time of the first dropped event with the time of the oldest queued
-			// event. The two are close, because drops are detected quickly.
-			since = oldest
-		}
-		*s = Scan{Bucket: s.Bucket, Began: now, Since: since, Targets: s.Targets, History: s.history(), revision: s.revision}
-		return queued, true
-	case !s.Ended.IsZero() && s.Delivered.IsZero() && oldest.After(s.Ended):
-		s.Delivered = now
-		return queued, true
-	}
-	return queued, false
-}
 
 // Scans returns the scans of all buckets that have ever had replication rules.
 func (s *Scanner) Scans(ctx context.Context) ([]Scan, error) { return LoadScans(ctx, s.cfg.Metadata) }

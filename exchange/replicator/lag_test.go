@@ -36,7 +36,8 @@ func TestLagIncludesDroppedEvents(t *testing.T) {
 		if step.ended > 0 {
 			s.Ended = at(step.ended)
 		}
-		s.updateFromOutboxes([]*metapb.Outbox{box, {BucketName: "other", Target: "dr", OldestMs: 1, DroppedMs: at(999).UnixMilli()}}, at(step.now))
+		q := s.queueState([]*metapb.Outbox{box, {BucketName: "other", Target: "dr", OldestMs: 1, DroppedMs: at(999).UnixMilli()}}, at(step.now))
+		s.updateFromQueue(q, time.Time{}, at(step.now))
 		got := LagStartTimes([]Scan{s})["dr"]
 		if want := at(step.want); step.want == 0 && !got.IsZero() || step.want > 0 && got != want {
 			t.Errorf("after %d s the store may lack versions since %v, want %d s", step.now, got, step.want)

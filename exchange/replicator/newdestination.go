@@ -18,10 +18,6 @@ type Reopening struct {
 	After string   `json:"after,omitempty"` // all keys up to and including this one are done
 }
 
-// reopenPagesPerRound is the maximum number of pages that are reopened per bucket in one round, so
-// that a large bucket does not delay other scans.
-const reopenPagesPerRound = 100
-
 // destinationName identifies the destination of a rule as TARGET/BUCKET.
 func (br *bucketRules) destinationName(r *replication.Rule) string {
 	return br.targetName(r) + "/" + r.Destination.BucketName()
@@ -68,7 +64,7 @@ func (s *Scanner) reopen(ctx context.Context, scan *Scan) error {
 	}
 	added := slices.DeleteFunc(rules.existingDestinations(), func(name string) bool { return slices.Contains(scan.Reopening.Known, name) })
 	at, more := &Scan{Bucket: scan.Bucket, After: scan.Reopening.After}, len(added) > 0
-	for n := 0; more && n < reopenPagesPerRound; n++ {
+	for n := 0; more && n < maxPagesPerRound; n++ {
 		var page []object.VersionEntry
 		if page, more, err = s.nextPage(ctx, at); err != nil {
 			return err

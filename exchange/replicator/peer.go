@@ -32,8 +32,6 @@ type Engine interface {
 }
 
 const (
-	// maxConcurrentKeys is the number of keys that are replicated concurrently.
-	maxConcurrentKeys = 8
 	// headerReplica is the HTTP header that carries Holdfast's replication protocol. Package api/s3
 	// implements the receiving side.
 	headerReplica = "X-Holdfast-Replica"
@@ -74,6 +72,7 @@ type Peer struct {
 	permissions Permissions
 	log         *slog.Logger
 	created     time.Time
+	limiter     *transferLimiter
 
 	mu             sync.Mutex
 	protocolCache  map[string]protocolInfo // by destination bucket
@@ -98,7 +97,7 @@ type bucketRules struct {
 
 // NewPeer returns a Peer for the named target. It does not connect to the store.
 func NewPeer(engine Engine, scans documents.Querier, name string, store *client.Client, permissions Permissions, log *slog.Logger) *Peer {
-	return &Peer{engine: engine, scans: scans, name: name, store: store, permissions: permissions, log: log, created: time.Now(),
+	return &Peer{engine: engine, scans: scans, name: name, store: store, permissions: permissions, log: log, created: time.Now(), limiter: newTransferLimiter(),
 		stats: map[string]*bucketStats{}, protocolCache: map[string]protocolInfo{}, rulesCache: map[string]bucketRules{}}
 }
 

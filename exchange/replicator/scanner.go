@@ -29,6 +29,11 @@ const (
 	// maxVersionsPerKeyBatch limits how many versions of one key are enqueued at a time, because
 	// they all go to the same outbox.
 	maxVersionsPerKeyBatch = 5000
+	// maxPagesPerRound is the maximum number of pages that are read per bucket in one round, so that
+	// a large bucket does not delay other scans.
+	maxPagesPerRound = 100
+	// busyPollDivisor shortens the poll interval while a scan is advancing.
+	busyPollDivisor = 5
 	// ruleGracePeriod is how long a new scan waits for the bucket's replication rules to appear.
 	// The wait is needed because the scan is stored before the rules.
 	ruleGracePeriod = time.Minute
@@ -45,9 +50,11 @@ type Scan struct {
 	// Version is set only if the next key to scan has too many versions for one batch. It is the ID
 	// of that key's most recently enqueued version.
 	Version  string `json:"version,omitempty"`
-	Enqueued int64  `json:"seen"`            // versions enqueued
+	Enqueued int64  `json:"seen"`            // versions enqueued or skipped
 	Total    int64  `json:"total"`           // versions in the bucket when the scan started
 	Bytes    int64  `json:"bytes,omitempty"` // total size of the enqueued versions
+	// Skipped is the number of versions that a recovery scan did not need to enqueue.
+	Skipped int64 `json:"skipped,omitempty"`
 	// Since is the time at which replication started to lag. The scan's targets may be missing
 	// versions written after this time.
 	Since   time.Time `json:"since,omitzero"`
@@ -60,6 +67,16 @@ type Scan struct {
 	Reopening *Reopening `json:"reopening,omitempty"`
 	// History is nil if release 0.4.0 or earlier stored the scan.
 	History *RuleHistory `json:"history,omitempty"`
+	// Recovery is set if the scan only replaces dropped events. Repeat is set if another such scan must
+	// follow, because events were dropped for keys that this scan has passed.
+	Recovery *Recovery `json:"recovery,omitempty"`
+	Repeat   *Recovery `json:"repeat,omitempty"`
+	// Overflowed is the time of the last dropped event that the scan has taken into account.
+	Overflowed time.Time `json:"overflowed,omitzero"`
+	// Confirmed is the position up to which the scan's events have been delivered. Unconfirmed is the
+	// next such position.
+	Confirmed   Checkpoint `json:"confirmed,omitzero"`
+	Unconfirmed Checkpoint `json:"unconfirmed,omitzero"`
 
 	revision uint64 // document revision; 0 if the scan was not loaded from metadata
 }
@@ -101,6 +118,9 @@ type Scanner struct {
 	lags map[string]time.Time // result of LagStartTimes for the scans running on this node
 
 	delivered uint64 // sum of the outbox positions in the last call to reportProgress
+	// oldestQueued holds, by bucket, the time of the oldest queued event in the last round. An event
+	// that has been dropped since then cannot be older.
+	oldestQueued map[string]time.Time
 }
 
 // NewScanner returns a Scanner. Pass its Job to a jobs.Runner to start it.
@@ -113,7 +133,7 @@ func NewScanner(cfg ScannerConfig) (*Scanner, error) {
 	if cfg.Now == nil {
 		cfg.Now = time.Now
 	}
-	return &Scanner{cfg: cfg}, nil
+	return &Scanner{cfg: cfg, oldestQueued: map[string]time.Time{}}, nil
 }
 
 // Begin schedules a scan of a bucket whose replication rules have changed. If includeExisting is
@@ -195,20 +215,26 @@ func (s *Scanner) runRound(ctx context.Context) error {
 		s.reportProgress(ctx, nil, nil)
 		return nil
 	}
+	listed := s.cfg.Now().UTC()
 	events, err := s.cfg.Store.EventsStatus(ctx)
 	if err != nil {
 		return err
 	}
 	var errs []error
+	next := s.cfg.PollInterval
 	for i := range scans {
+		before := scans[i].Enqueued
 		// on conflict, the next round picks up the new scan
-		if err := s.processScan(ctx, &scans[i], events.Outboxes); err != nil && !kind.Is(err, kind.Conflict) {
+		if err := s.processScan(ctx, &scans[i], events.Outboxes, listed); err != nil && !kind.Is(err, kind.Conflict) {
 			errs = append(errs, fmt.Errorf("bucket %s: %w", scans[i].Bucket, err))
+		}
+		if scans[i].Enqueued > before {
+			next = s.cfg.PollInterval / busyPollDivisor
 		}
 	}
 	s.recordLags(scans)
 	s.reportProgress(ctx, scans, events.Outboxes)
-	jobs.RunAgainIn(ctx, s.cfg.PollInterval) // a backoff would slow down the scans of the other buckets
+	jobs.RunAgainIn(ctx, next) // a backoff would slow down the scans of the other buckets
 	return errors.Join(errs...)
 }
 
@@ -237,13 +263,14 @@ func (s *Scanner) reportProgress(ctx context.Context, scans []Scan, outboxes []*
 }
 
 // processScan updates the state of a scan and advances it if the outboxes have capacity.
-func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metapb.Outbox) error {
+func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metapb.Outbox, listed time.Time) error {
 	b, err := s.cfg.Store.HeadBucket(ctx, scan.Bucket)
 	switch {
 	// the bucket may have just been created
 	case kind.Is(err, kind.NoSuchBucket) && s.cfg.Now().Sub(scan.Began) < ruleGracePeriod:
 		return nil
 	case kind.Is(err, kind.NoSuchBucket):
+		delete(s.oldestQueued, scan.Bucket)
 		_, err = documents.ApplyChanges(ctx, s.cfg.Metadata, &metapb.DocumentChange{Collection: collection, Name: scan.Bucket, IfRevision: scan.revision})
 		return err
 	case err != nil:
@@ -256,22 +283,27 @@ func (s *Scanner) processScan(ctx context.Context, scan *Scan, outboxes []*metap
 	noted, changed := s.noteTracking(scan), !slices.Equal(scan.Targets, stores)
 	// Restart the scan, because it began before the bucket's rules were stored.
 	if changed && len(scan.Targets) > 0 && scan.After+scan.Version != "" {
-		scan.After, scan.Version, scan.Enqueued, scan.Bytes, scan.Ended, scan.Delivered = "", "", 0, 0, time.Time{}, time.Time{}
+		scan.returnTo(Checkpoint{})
+	}
+	if changed { // a new target needs all versions
+		scan.Recovery = nil
 	}
 	scan.Targets = stores
-	waiting, updated := scan.updateFromOutboxes(outboxes, s.cfg.Now().UTC())
-	if noted || changed || updated {
+	queue := scan.queueState(outboxes, listed)
+	if updated := scan.updateFromQueue(queue, s.oldestQueued[scan.Bucket], s.cfg.Now().UTC()); noted || changed || updated {
 		if err := s.save(ctx, scan); err != nil {
 			return err
 		}
 	}
-	if !scan.Ended.IsZero() || waiting >= maxQueuedEvents && scan.Reopening == nil {
+	s.oldestQueued[scan.Bucket] = queue.oldest
+	if !scan.Ended.IsZero() || queue.events >= maxQueuedEvents && scan.Reopening == nil {
 		return nil
 	}
 	return s.advance(ctx, scan)
 }
 
-// advance enqueues versions until the scan ends or about maxQueuedEvents have been added.
+// advance enqueues versions until the scan ends, about maxQueuedEvents have been added, or
+// maxPagesPerRound pages have been read.
 func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 	switch age := s.cfg.Now().Sub(scan.Began); {
 	// End the scan but keep its record. If rules are added later, the record causes Begin to scan
@@ -303,7 +335,8 @@ func (s *Scanner) advance(ctx context.Context, scan *Scan) error {
 		}
 		scan.Total = u.Versions + u.DeleteMarkers
 	}
-	for before := scan.Enqueued; scan.Enqueued < before+maxQueuedEvents && scan.Ended.IsZero(); {
+	limit := scan.Enqueued - scan.Skipped + maxQueuedEvents
+	for n := 0; n < maxPagesPerRound && scan.Enqueued-scan.Skipped < limit && scan.Ended.IsZero(); n++ {
 		if err := s.enqueuePage(ctx, scan); err != nil {
 			return err
 		}
@@ -325,14 +358,19 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 		scan.After, more = after, true
 	}
 	for _, store := range scan.Targets {
-		if err := s.cfg.Store.QueueForReplication(ctx, scan.Bucket, store, page); err != nil {
+		needed := slices.DeleteFunc(slices.Clone(page), func(v object.VersionEntry) bool { return !scan.Recovery.needsEvent(&v, store) })
+		if err := s.cfg.Store.QueueForReplication(ctx, scan.Bucket, store, needed); err != nil {
 			return err
 		}
 	}
 	scan.Enqueued += int64(len(page))
 	jobs.Advance(ctx, 0)
 	for i := range page {
-		scan.Bytes += page[i].Size
+		if slices.ContainsFunc(scan.Targets, func(store string) bool { return scan.Recovery.needsEvent(&page[i], store) }) {
+			scan.Bytes += page[i].Size
+		} else {
+			scan.Skipped++
+		}
 	}
 	if !more {
 		scan.Ended = s.cfg.Now().UTC()
@@ -343,7 +381,7 @@ func (s *Scanner) enqueuePage(ctx context.Context, scan *Scan) error {
 // nextPage returns the next page of keys after scan.After, with all of their versions, and advances
 // scan.After. The versions of each key are ordered oldest first.
 func (s *Scanner) nextPage(ctx context.Context, scan *Scan) (entries []object.VersionEntry, more bool, err error) {
-	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPageSize}
+	r := object.ListVersionsRequest{Bucket: scan.Bucket, KeyAfter: scan.After, Limit: scanPageSize, WithReplication: scan.Recovery != nil}
 	for {
 		page, err := s.cfg.Store.ListVersions(ctx, r)
 		if err != nil {

@@ -97,6 +97,7 @@ func decodeVersionEntry(it Iterator, q *metapb.ListVersions) (*metapb.Entry, err
 	}
 	if q.Envelopes {
 		e.Details.Envelope, e.Details.ReplicationError, e.Details.Deliveries = m.Envelope, m.ReplicationError, m.Deliveries
+		e.Details.ChangedMs, e.Details.Stores = m.ChangedMs, m.Stores
 	}
 	return e, nil
 }
