@@ -12,7 +12,7 @@
 //  4. The version is written to a Target, which is a directory (folder.go) or another S3 store
 //     (store.go).
 //  5. The version list records the outcome for every version. Later runs skip the versions that
-//     were already recovered (list.go).
+//     were already recovered (list.go), using indexes in temporary files (diskmap.go).
 //
 // # Version states
 //

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
+	"holdfast/rescue/history"
 	"holdfast/seal"
 )
 
@@ -74,6 +75,7 @@ type version struct {
 	bucket        *metapb.Bucket // a placeholder if the bucket's metadata is lost
 	key           string
 	manifest      *metapb.Manifest
+	group         *history.Group // the state in which the version was found
 	newest        bool
 	newerVersions int               // number of newer versions of the key
 	customerKey   *seal.CustomerKey // the SSE-C key that unwrapped objectKey

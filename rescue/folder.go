@@ -36,8 +36,9 @@ type Folder struct {
 	root            *os.Root
 	lock            *os.File
 	tempCounter     atomic.Uint64
-	plainPathOwners map[xxh3.Uint128]pathOwner // keyed by the hash of the path; only the Has method modifies it
-	usedNames       nameSet                    // files in the version list, and paths that Put has tried
+	space           *scratchSpace       // holds the two maps below
+	plainPathOwners *diskMap[pathOwner] // keyed by the hash of the path; only the Has method modifies it
+	usedNames       nameSet             // files in the version list, and paths that Put has tried
 }
 
 // NewFolder opens and locks the target directory, creating it if necessary.
@@ -53,7 +54,9 @@ func NewFolder(dir string) (*Folder, error) {
 	if err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
-	f := &Folder{root: root, lock: lock, plainPathOwners: map[xxh3.Uint128]pathOwner{}}
+	f := &Folder{root: root, lock: lock}
+	f.space = &scratchSpace{dir: filepath.Join(dir, f.tempDir())}
+	f.plainPathOwners, f.usedNames = newDiskMap[pathOwner](f.space), nameSet{newDiskMap[bool](f.space)}
 	err = root.RemoveAll(f.tempDir()) // left over from an interrupted run
 	if err == nil {
 		err = root.MkdirAll(f.tempDir(), privateDirMode)
@@ -68,14 +71,14 @@ func (f *Folder) tempDir() string { return path.Join(AuxDirName, "unfinished") }
 
 // Close removes temporary files and unlocks the directory.
 func (f *Folder) Close() error {
-	return errors.Join(f.root.RemoveAll(f.tempDir()), f.root.Close(), f.lock.Close())
+	return errors.Join(f.space.close(), f.root.RemoveAll(f.tempDir()), f.root.Close(), f.lock.Close())
 }
 
 // Put implements Target.
 func (f *Folder) Put(ctx context.Context, item *Item) error {
 	if item.DeleteMarker {
 		f.vacatePlainPath(item.Entry)
-		return nil
+		return f.space.err()
 	}
 	name := path.Join(f.tempDir(), fmt.Sprint(f.tempCounter.Add(1)))
 	file, err := f.root.OpenFile(name, os.O_CREATE|os.O_EXCL|os.O_RDWR, privateFileMode)
@@ -200,7 +203,7 @@ func (f *Folder) Has(e *Entry) bool {
 	}
 	f.usedNames.add(e.File)
 	if e.File == plainPath(e) {
-		f.plainPathOwners[xxh3.HashString128(e.File)] = pathOwner{e.Version, e.Modified}
+		f.plainPathOwners.set(xxh3.HashString128(e.File), pathOwner{e.Version, e.Modified})
 	}
 	return true
 }

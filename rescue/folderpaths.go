@@ -13,8 +13,8 @@ import (
 
 // pathOwner identifies the version that an earlier run saved as BUCKET/KEY.
 type pathOwner struct {
-	version  string
-	modified time.Time
+	Version  string
+	Modified time.Time
 }
 
 // plainPath returns BUCKET/KEY, the path at which the newest version of a key is saved.
@@ -70,9 +70,9 @@ func (f *Folder) promoteToPlainPath(e *Entry) {
 // Withdraw implements Target. Instead of deleting the version's file, it moves the file from
 // BUCKET/KEY to the path returned by noncurrentPath.
 func (f *Folder) Withdraw(e *Entry) error {
-	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(e))]
-	if !ok || h.version != e.Version || !h.modified.Equal(e.Modified) {
-		return nil
+	h, ok := f.plainPathOwners.lookup(xxh3.HashString128(plainPath(e)))
+	if !ok || h.Version != e.Version || !h.Modified.Equal(e.Modified) {
+		return f.space.err()
 	}
 	if _, err := f.root.Stat(noncurrentPath(e)); err == nil { // already moved; a newer version owns the plain path
 		return nil
@@ -90,11 +90,11 @@ func (f *Folder) Withdraw(e *Entry) error {
 // vacatePlainPath moves an older version's file away from BUCKET/KEY, so that the given version can
 // be saved there. Files that the rescue did not create are never moved.
 func (f *Folder) vacatePlainPath(entry *Entry) {
-	h, ok := f.plainPathOwners[xxh3.HashString128(plainPath(entry))]
-	if !ok || !entry.Newest || h.modified.After(entry.Modified) {
+	h, ok := f.plainPathOwners.lookup(xxh3.HashString128(plainPath(entry)))
+	if !ok || !entry.Newest || h.Modified.After(entry.Modified) {
 		return
 	}
-	old := Entry{Bucket: entry.Bucket, Key: entry.Key, Version: h.version, Modified: h.modified}
+	old := Entry{Bucket: entry.Bucket, Key: entry.Key, Version: h.Version, Modified: h.Modified}
 	// If the move fails, Put saves the new version at a fallback path.
 	if f.linkNoReplace(plainPath(entry), noncurrentPath(&old)) == nil {
 		_ = f.root.Remove(plainPath(entry))

@@ -35,23 +35,24 @@ type versionList struct {
 	existsInTarget func(*Entry) bool
 	file           *os.File
 	lock           *os.File
+	space          *scratchSpace // holds the maps below; check its error before acting on a result
 
 	mu sync.Mutex
 	// recovered maps each recovered version to the number of newer versions of its key, as recorded
 	// in the list file.
-	recovered    map[xxh3.Uint128]int
-	newer        map[xxh3.Uint128]int    // updated numbers of newer versions, where they differ from the list file
-	reasons      map[xxh3.Uint128]string // why a version was only partially recovered
-	nullModTimes map[xxh3.Uint128]int64  // by key: modification time of the latest recovered null version
+	recovered    *diskMap[int]
+	newer        *diskMap[int]    // updated numbers of newer versions, where they differ from the list file
+	reasons      *diskMap[string] // why a version was only partially recovered
+	nullModTimes *diskMap[int64]  // by key: modification time of the latest recovered null version
 	// newNullModTimes is like nullModTimes, but covers the null versions that this run recovered to
 	// replace older null versions.
-	newNullModTimes map[xxh3.Uint128]int64
-	sealed          map[xxh3.Uint128]bool
-	decrypted       map[xxh3.Uint128]bool   // previously sealed versions that this run decrypted
-	deleted         map[xxh3.Uint128]*Entry // previously saved versions that turned out to be deleted
-	rewrappedMs     map[xxh3.Uint128]int64  // Entry.RewrappedMs in the list file, unless it is 0
-	rotated         map[xxh3.Uint128]*Entry // the new RewrappedMs and Record of versions whose envelope this run updated
-	stale           bool                    // entries from earlier runs must be rewritten
+	newNullModTimes *diskMap[int64]
+	sealed          *diskMap[bool]
+	decrypted       *diskMap[bool]   // previously sealed versions that this run decrypted
+	deleted         *diskMap[*Entry] // previously saved versions that turned out to be deleted
+	rewrappedMs     *diskMap[int64]  // Entry.RewrappedMs in the list file, unless it is 0
+	rotated         *diskMap[*Entry] // the new RewrappedMs and Record of versions whose envelope this run updated
+	stale           bool             // entries from earlier runs must be rewritten
 	pending         [][]byte
 	flushed         time.Time
 }
@@ -81,10 +82,12 @@ func openList(dir string, ident listIdentity, target Target, existsInTarget func
 	if err := ident.verifyOrCreate(dir); err != nil {
 		return nil, errors.Join(err, lock.Close())
 	}
+	s := &scratchSpace{dir: dir}
 	l := &versionList{
-		dir: dir, target: target, existsInTarget: existsInTarget, lock: lock, recovered: map[xxh3.Uint128]int{}, newer: map[xxh3.Uint128]int{}, reasons: map[xxh3.Uint128]string{}, nullModTimes: map[xxh3.Uint128]int64{},
-		newNullModTimes: map[xxh3.Uint128]int64{}, sealed: map[xxh3.Uint128]bool{}, decrypted: map[xxh3.Uint128]bool{}, deleted: map[xxh3.Uint128]*Entry{}, flushed: time.Now(),
-		rewrappedMs: map[xxh3.Uint128]int64{}, rotated: map[xxh3.Uint128]*Entry{},
+		dir: dir, target: target, existsInTarget: existsInTarget, lock: lock, flushed: time.Now(), space: s,
+		recovered: newDiskMap[int](s), newer: newDiskMap[int](s), reasons: newDiskMap[string](s), nullModTimes: newDiskMap[int64](s),
+		newNullModTimes: newDiskMap[int64](s), sealed: newDiskMap[bool](s), decrypted: newDiskMap[bool](s), deleted: newDiskMap[*Entry](s),
+		rewrappedMs: newDiskMap[int64](s), rotated: newDiskMap[*Entry](s),
 	}
 	err = l.rewrite(func(e *Entry) bool {
 		if e.State != Recovered && e.State != Sealed || !existsInTarget(e) {
@@ -94,7 +97,7 @@ func openList(dir string, ident listIdentity, target Target, existsInTarget func
 		return true
 	})
 	if err != nil {
-		return nil, errors.Join(err, lock.Close())
+		return nil, errors.Join(err, s.close(), lock.Close())
 	}
 	return l, nil
 }
@@ -120,7 +123,7 @@ func (l *versionList) rewrite(keep func(*Entry) bool) error {
 		return err
 	}
 	w := bufio.NewWriter(next)
-	if err := errors.Join(copyEntries(path, w, keep), w.Flush(), next.Sync()); err != nil {
+	if err := errors.Join(copyEntries(path, w, keep), l.space.err(), w.Flush(), next.Sync()); err != nil {
 		return errors.Join(err, next.Close())
 	}
 	if err := os.Rename(path+".new", path); err != nil {
@@ -164,21 +167,21 @@ func copyEntries(path string, w *bufio.Writer, keep func(*Entry) bool) error {
 	return lines.Err()
 }
 
-// indexEntry adds an entry from an earlier run to the in-memory indexes.
+// indexEntry adds an entry from an earlier run to the indexes.
 func (l *versionList) indexEntry(e *Entry) {
 	if e.loadRewrappedMs(); e.RewrappedMs > 0 {
-		l.rewrappedMs[versionHash(e)] = e.RewrappedMs
+		l.rewrappedMs.set(versionHash(e), e.RewrappedMs)
 	}
 	if e.State == Sealed {
-		l.sealed[versionHash(e)] = true
+		l.sealed.set(versionHash(e), true)
 		return
 	}
-	l.recovered[versionHash(e)] = e.Newer
+	l.recovered.set(versionHash(e), e.Newer)
 	if e.Reason != "" {
-		l.reasons[versionHash(e)] = e.Reason
+		l.reasons.set(versionHash(e), e.Reason)
 	}
 	if e.Version == nullVersion {
-		l.nullModTimes[keyHash(e)] = max(l.nullModTimes[keyHash(e)], e.Modified.UnixMilli())
+		l.nullModTimes.set(keyHash(e), max(l.nullModTimes.get(keyHash(e)), e.Modified.UnixMilli()))
 	}
 }
 
@@ -188,11 +191,12 @@ func (l *versionList) wasRecovered(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := versionHash(e)
-	newer, recovered := l.recovered[name]
+	newer, recovered := l.recovered.lookup(name)
 	if recovered && newer != e.Newer {
-		l.newer[name], l.stale = e.Newer, true
+		l.newer.set(name, e.Newer)
+		l.stale = true
 	}
-	return recovered || e.Version == nullVersion && l.nullModTimes[keyHash(e)] > e.Modified.UnixMilli()
+	return recovered || e.Version == nullVersion && l.nullModTimes.get(keyHash(e)) > e.Modified.UnixMilli()
 }
 
 // partialReason returns the reason why an earlier run recovered e only partially, or "" if it was
@@ -200,14 +204,14 @@ func (l *versionList) wasRecovered(e *Entry) bool {
 func (l *versionList) partialReason(e *Entry) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.reasons[versionHash(e)]
+	return l.reasons.get(versionHash(e))
 }
 
 // wasSavedSealed reports whether an earlier run saved e in encrypted form.
 func (l *versionList) wasSavedSealed(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.sealed[versionHash(e)]
+	return l.sealed.get(versionHash(e))
 }
 
 // isInTarget reports whether an earlier run wrote e to the target. Unlike wasRecovered, it returns
@@ -215,9 +219,9 @@ func (l *versionList) wasSavedSealed(e *Entry) bool {
 func (l *versionList) isInTarget(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	_, recovered := l.recovered[versionHash(e)]
-	replaced := e.Version == nullVersion && max(l.nullModTimes[keyHash(e)], l.newNullModTimes[keyHash(e)]) > e.Modified.UnixMilli()
-	return (recovered || l.sealed[versionHash(e)]) && !replaced
+	_, recovered := l.recovered.lookup(versionHash(e))
+	replaced := e.Version == nullVersion && max(l.nullModTimes.get(keyHash(e)), l.newNullModTimes.get(keyHash(e))) > e.Modified.UnixMilli()
+	return (recovered || l.sealed.get(versionHash(e))) && !replaced
 }
 
 // wasRotated reports whether the SSE-C key of e is newer than the key that the version had when an
@@ -226,8 +230,8 @@ func (l *versionList) wasRotated(e *Entry) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	name := versionHash(e)
-	_, recovered := l.recovered[name]
-	return (recovered || l.sealed[name]) && e.RewrappedMs > l.rewrappedMs[name]
+	_, recovered := l.recovered.lookup(name)
+	return (recovered || l.sealed.get(name)) && e.RewrappedMs > l.rewrappedMs.get(name)
 }
 
 // markRotated records that a previously saved version now has the envelope of e. The version's
@@ -235,7 +239,8 @@ func (l *versionList) wasRotated(e *Entry) bool {
 func (l *versionList) markRotated(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.rotated[versionHash(e)], l.stale = &Entry{State: e.State, RewrappedMs: e.RewrappedMs, Record: e.Record}, true
+	l.rotated.set(versionHash(e), &Entry{State: e.State, RewrappedMs: e.RewrappedMs, Record: e.Record})
+	l.stale = true
 }
 
 // markWithdrawn records that a previously saved version was withdrawn. When the list is closed, the
@@ -243,7 +248,8 @@ func (l *versionList) markRotated(e *Entry) {
 func (l *versionList) markWithdrawn(e *Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.deleted[versionHash(e)], l.stale = e, true
+	l.deleted.set(versionHash(e), &Entry{State: e.State, Reason: e.Reason})
+	l.stale = true
 }
 
 func (l *versionList) add(e *Entry) error {
@@ -254,16 +260,17 @@ func (l *versionList) add(e *Entry) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.stale = l.stale || e.movedOlderFile
-	if key := keyHash(e); e.State == Recovered && e.Version == nullVersion && l.nullModTimes[key] > 0 {
-		l.newNullModTimes[key] = e.Modified.UnixMilli()
+	if key := keyHash(e); e.State == Recovered && e.Version == nullVersion && l.nullModTimes.get(key) > 0 {
+		l.newNullModTimes.set(key, e.Modified.UnixMilli())
 	}
-	if name := versionHash(e); l.sealed[name] {
+	if name := versionHash(e); l.sealed.get(name) {
 		if e.State != Recovered { // keep the existing entry: its manifest is needed to decrypt the saved file
 			return nil
 		}
-		l.decrypted[name], l.stale = true, true
+		l.decrypted.set(name, true)
+		l.stale = true
 	}
-	return l.write(append(line, '\n'))
+	return errors.Join(l.write(append(line, '\n')), l.space.err())
 }
 
 func (l *versionList) write(line []byte) error {
@@ -297,19 +304,19 @@ func (l *versionList) close() error {
 	err := l.flush()
 	if err == nil && l.stale {
 		err = l.rewrite(func(e *Entry) bool {
-			if newer, ok := l.newer[versionHash(e)]; ok {
+			if newer, ok := l.newer.lookup(versionHash(e)); ok {
 				e.Newer, e.Newest = newer, e.Newest || newer == 0
 			}
-			if r := l.rotated[versionHash(e)]; r != nil && e.State == r.State {
+			if r := l.rotated.get(versionHash(e)); r != nil && e.State == r.State {
 				e.RewrappedMs, e.Record = r.RewrappedMs, r.Record
 			}
-			gone := l.deleted[versionHash(e)]
+			gone := l.deleted.get(versionHash(e))
 			e.Newest = e.Newest && gone == nil
 			l.existsInTarget(e) // updates e.File if the file has moved
 			if gone != nil && (e.State == Recovered || e.State == Sealed) {
 				e.State, e.Reason = gone.State, gone.Reason
 			}
-			return e.State != Sealed || !l.decrypted[versionHash(e)]
+			return e.State != Sealed || !l.decrypted.get(versionHash(e))
 		})
 	}
 	// Sync both the target directory and the list directory. Files in the target may have been
@@ -317,5 +324,5 @@ func (l *versionList) close() error {
 	if err == nil {
 		err = errors.Join(l.target.Sync(), vfs.OS{}.SyncDir(l.dir))
 	}
-	return errors.Join(err, l.file.Close(), l.lock.Close())
+	return errors.Join(err, l.space.close(), l.file.Close(), l.lock.Close())
 }

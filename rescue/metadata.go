@@ -141,7 +141,7 @@ func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*versio
 			continue
 		}
 		err := g.states[0].ForEachKey(func(bucket id.Bucket, key string, all []*metapb.Manifest) error {
-			return visit(m.newVersions(bucket, key, all), false)
+			return visit(m.newVersions(g.states[0], bucket, key, all), false)
 		})
 		if err == nil && includeDeleted && !g.isMerged() { // a read may have failed in the meantime
 			err = m.visitDeleted(g, visit)
@@ -183,7 +183,7 @@ func (m *metadata) visitMerged(g *group, visit func(versions []*version, deleted
 				more, _ := other.Versions(bucket, key)
 				all = mergeVersions(all, more)
 			}
-			failed = visit(m.newVersions(bucket, key, all), false)
+			failed = visit(m.newVersions(r, bucket, key, all), false)
 			return failed
 		})
 		if failed != nil {
@@ -243,7 +243,7 @@ func (m *metadata) visitDeleted(g *group, visit func(versions []*version, delete
 			if len(all) == 0 {
 				return nil
 			}
-			versions := m.newVersions(bucket, key, all)
+			versions := m.newVersions(g.states[0], bucket, key, all)
 			versions[0].newest = false
 			for _, m := range all {
 				seen[string(m.VersionId)] = true
@@ -257,10 +257,10 @@ func (m *metadata) visitDeleted(g *group, visit func(versions []*version, delete
 	return nil
 }
 
-func (m *metadata) newVersions(bucket id.Bucket, key string, manifests []*metapb.Manifest) []*version {
+func (m *metadata) newVersions(from *history.Group, bucket id.Bucket, key string, manifests []*metapb.Manifest) []*version {
 	list := make([]*version, len(manifests))
 	for i, manifest := range manifests {
-		list[i] = &version{bucketID: bucket, bucket: m.bucketByID(bucket), key: key, manifest: manifest, newest: i == 0, newerVersions: i}
+		list[i] = &version{bucketID: bucket, bucket: m.bucketByID(bucket), key: key, manifest: manifest, group: from, newest: i == 0, newerVersions: i}
 	}
 	return list
 }

@@ -30,6 +30,47 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 	if len(p.DataId) == 0 {
 		return readInlinePart(v, p, check, w)
 	}
+	begin, err := w.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return err
+	}
+	attempts := 0
+	return r.searchShards(ctx, v, p, func(generations []*shardSet) error {
+		var first error
+		for n, shards := range generations {
+			for _, exclude := range shards.exclusionSets() {
+				if attempts++; attempts > 1 {
+					if err := discardFrom(w, begin); err != nil {
+						return targetError{err}
+					}
+				}
+				err := r.tryReadPart(ctx, v, p, shards, exclude, check, w)
+				exhausted := errors.Is(err, errTooFewIntactShards)
+				if err == nil || ctx.Err() != nil || isTargetError(err) || exhausted && n == len(generations)-1 {
+					return err
+				}
+				if first == nil {
+					first = err
+				}
+				if exhausted {
+					break
+				}
+			}
+		}
+		return first
+	})
+}
+
+// discardFrom removes the data from offset on, and continues writing there.
+func discardFrom(w Sink, offset int64) error {
+	if _, err := w.Seek(offset, io.SeekStart); err != nil {
+		return err
+	}
+	return w.Truncate(offset)
+}
+
+// searchShards calls shardFinder.search for a part of v.
+func (r *reader) searchShards(ctx context.Context, v *version, p *metapb.Part, use func([]*shardSet) error) error {
 	length := int64(p.Size)
 	if v.manifest.Envelope != nil {
 		length = seal.SealedLen(length)
@@ -38,37 +79,7 @@ func (r *reader) readPart(ctx context.Context, v *version, i int, w Sink) error 
 	if err != nil {
 		return err
 	}
-	generations, err := r.stripes.find(dataID, length)
-	if err != nil {
-		return err
-	}
-	begin, err := w.Seek(0, io.SeekCurrent)
-	if err != nil {
-		return err
-	}
-	var first error
-	for n, shards := range generations {
-		for _, exclude := range shards.exclusionSets() {
-			err := r.tryReadPart(ctx, v, p, shards, exclude, check, w)
-			exhausted := errors.Is(err, errTooFewIntactShards)
-			if err == nil || ctx.Err() != nil || isTargetError(err) || exhausted && n == len(generations)-1 {
-				return err
-			}
-			if _, err := w.Seek(begin, io.SeekStart); err != nil {
-				return err
-			}
-			if err := w.Truncate(begin); err != nil {
-				return err
-			}
-			if first == nil {
-				first = err
-			}
-			if exhausted {
-				break
-			}
-		}
-	}
-	return first
+	return r.stripes.search(ctx, dataID, length, v.group.RecordedDrives(p), use)
 }
 
 // tryReadPart reads and verifies a part, ignoring the shards listed in exclude.
@@ -212,16 +223,12 @@ func (v *partVerifier) verify() error {
 
 // checkShardsExist returns an error if any part of v has too few shards. It does not read the
 // shards.
-func (r *reader) checkShardsExist(v *version) error {
+func (r *reader) checkShardsExist(ctx context.Context, v *version) error {
 	for _, p := range v.manifest.Parts {
 		if len(p.DataId) == 0 {
 			continue
 		}
-		length := int64(p.Size)
-		if v.manifest.Envelope != nil {
-			length = seal.SealedLen(length)
-		}
-		if _, err := r.stripes.find(id.Data(p.DataId), length); err != nil {
+		if err := r.searchShards(ctx, v, p, func([]*shardSet) error { return nil }); err != nil {
 			return fmt.Errorf("part %d: %w", p.Number, err)
 		}
 	}

@@ -32,6 +32,16 @@ func withList(t *testing.T, dir string, use func(l *versionList)) []byte {
 	return text
 }
 
+// readSavedList returns the saved versions in the order of an upload, and the deleted versions.
+func readSavedList(t *testing.T, path string) (saved, deleted []Entry, err error) {
+	l, err := openSavedList(path, t.TempDir())
+	if err != nil {
+		return nil, nil, err
+	}
+	err = l.forEachKey(func(versions []Entry) error { saved = append(saved, versions...); return nil })
+	return saved, l.deleted, errors.Join(err, l.close())
+}
+
 // Decrypting x in a later run must remove the encrypted copy of x, but not an unrelated object
 // named x.sealed.
 func TestDecryptKeepsObjectWithSealedSuffix(t *testing.T) {
@@ -160,7 +170,7 @@ func TestNewestVersionGetsPlainPath(t *testing.T) {
 		if b, err := os.ReadFile(filepath.Join(dir, "b", "k")); string(b) != newest {
 			t.Errorf("b/k is %q, not %q: %v", b, newest, err)
 		}
-		all, err := (&savedDir{}).load(filepath.Join(dir, AuxDirName, ListFileName))
+		all, _, err := readSavedList(t, filepath.Join(dir, AuxDirName, ListFileName))
 		var got []string
 		for _, e := range all {
 			b, _ := os.ReadFile(filepath.Join(dir, e.File))
@@ -226,7 +236,7 @@ func TestListUsesVersionOrderOfLatestRun(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	all, err := (&savedDir{}).load(filepath.Join(dir, ListFileName))
+	all, _, err := readSavedList(t, filepath.Join(dir, ListFileName))
 	if err != nil || len(all) != 3 || all[0].Version != "0a" || all[1].Version != "0b" {
 		t.Errorf("the order is %+v, %v", all, err)
 	}
@@ -262,7 +272,7 @@ func TestModifiedFileIsRecoveredAgain(t *testing.T) {
 	if b, err := os.ReadFile(filepath.Join(dir, "b", "k")); err != nil || string(b) != "mine" {
 		t.Errorf("the file is %q now, %v", b, err)
 	}
-	all, err := (&savedDir{}).load(filepath.Join(dir, AuxDirName, ListFileName))
+	all, _, err := readSavedList(t, filepath.Join(dir, AuxDirName, ListFileName))
 	if err != nil || len(all) != 1 || all[0].File == "b/k" {
 		t.Errorf("the list has %+v, %v", all, err)
 	}

@@ -81,7 +81,7 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	r := &run{cfg: cfg, reader: &reader{&shardFinder{drives: drives}}, report: &Report{Cluster: drives[0].Cluster.String()}}
+	r := &run{cfg: cfg, reader: &reader{newShardFinder(drives)}, report: &Report{Cluster: drives[0].Cluster.String()}}
 	if r.metadata, err = readMetadata(drives); err != nil {
 		return nil, err
 	}
@@ -328,8 +328,8 @@ func (r *run) rescueVersion(ctx context.Context, v *version, e *Entry, outOfOrde
 		e.BucketID = v.bucketID.String()
 	}
 	if r.cfg.Target == nil {
-		err = r.reader.checkShardsExist(v)
-	} else {
+		err = r.reader.checkShardsExist(ctx, v)
+	} else if err = r.list.space.err(); err == nil { // a failed lookup must not cause a second copy
 		item := r.reader.newItem(v, e)
 		item.OutOfOrder, item.sealed = outOfOrder, v.describeSealed(keyErr)
 		err = r.cfg.Target.Put(ctx, item)

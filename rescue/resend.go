@@ -1,10 +1,7 @@
 package rescue
 
 import (
-	"bufio"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +10,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zeebo/xxh3"
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
@@ -27,7 +23,6 @@ type savedDir struct {
 	root    *os.Root
 	keys    *keyUnwrapper
 	buckets map[string]*metapb.Bucket
-	deleted []Entry // versions that later runs found to be deleted
 }
 
 // IsRescueDir reports whether dir is the output of a rescue rather than a drive. It checks for the
@@ -52,74 +47,49 @@ func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 	if s.buckets, err = loadBuckets(filepath.Join(dir, AuxDirName)); err != nil {
 		return nil, err
 	}
-	all, err := s.load(filepath.Join(dir, AuxDirName, ListFileName))
-	if err != nil {
-		return nil, err
-	}
 	ident, err := readIdentity(filepath.Join(dir, AuxDirName))
 	if err != nil {
 		return nil, err
 	}
 	r := &run{cfg: cfg, report: &Report{Cluster: ident.Cluster}}
-	for i := range all {
-		if r.includesBucket(all[i].Bucket) {
-			r.meter.p.Total.add(&all[i])
-		}
-	}
 	if r.list, err = openList(cfg.List, listIdentity{ident.Cluster, cfg.Store}, cfg.Target, cfg.Has); err != nil {
 		return nil, err
 	}
-	r.meter.start = time.Now()
-	defer r.startProgressReports()()
-	if err = r.resend(ctx, s, all); err == nil {
-		r.deleted = slices.DeleteFunc(s.deleted, func(e Entry) bool { return !r.includesBucket(e.Bucket) || !r.list.isInTarget(&e) })
-		err = r.withdrawDeleted(ctx)
-	}
+	err = r.resendAll(ctx, s, filepath.Join(dir, AuxDirName, ListFileName))
+	sortProblems(r.report.Problems)
 	return r.report, errors.Join(err, r.list.close())
 }
 
-// load reads the list at path and returns the saved versions, sorted by key and then from oldest to
-// newest.
-func (s *savedDir) load(path string) (entries []Entry, err error) {
-	f, err := os.Open(path)
+// resendAll makes two passes over the saved versions: the first counts them, and the second sends
+// them.
+func (r *run) resendAll(ctx context.Context, s *savedDir, path string) (err error) {
+	saved, err := openSavedList(path, r.cfg.List)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer f.Close()
-	lines := bufio.NewScanner(f)
-	lines.Buffer(nil, maxLineSize)
-	for lines.Scan() {
-		var e Entry
-		if err := json.Unmarshal(lines.Bytes(), &e); err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
+	defer func() { err = errors.Join(err, saved.close()) }()
+	err = saved.forEachKey(func(versions []Entry) error {
+		for i := range versions {
+			if r.includesBucket(versions[i].Bucket) {
+				r.meter.p.Total.add(&versions[i])
+			}
 		}
-		switch e.State {
-		case Recovered:
-			e.RewrappedMs = 0 // the file is not encrypted
-			entries = append(entries, e)
-		case Sealed:
-			e.loadRewrappedMs()
-			entries = append(entries, e)
-		case Deleted:
-			s.deleted = append(s.deleted, e)
-		}
-	}
-	recovered := map[xxh3.Uint128]bool{}
-	for i := range entries {
-		if entries[i].State == Recovered {
-			recovered[versionHash(&entries[i])] = true
-		}
-	}
-	// Drop the Sealed entries of versions that were later decrypted. A run that was killed can
-	// leave such entries behind.
-	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.State == Sealed && recovered[versionHash(&e)] })
-	slices.SortStableFunc(entries, func(a, b Entry) int {
-		return cmp.Or(cmp.Compare(a.Bucket, b.Bucket), cmp.Compare(a.Key, b.Key), cmp.Compare(b.Newer, a.Newer), a.Modified.Compare(b.Modified))
+		return nil
 	})
-	return entries, lines.Err()
+	if err != nil {
+		return err
+	}
+	r.meter.start = time.Now()
+	defer r.startProgressReports()()
+	if err := saved.forEachKey(func(versions []Entry) error { return r.resendKey(ctx, s, versions) }); err != nil {
+		return err
+	}
+	r.deleted = slices.DeleteFunc(saved.deleted, func(e Entry) bool { return !r.includesBucket(e.Bucket) || !r.list.isInTarget(&e) })
+	return r.withdrawDeleted(ctx)
 }
 
-func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
+// resendKey sends the saved versions of one key, oldest first.
+func (r *run) resendKey(ctx context.Context, s *savedDir, entries []Entry) error {
 	for i := range entries {
 		e := &entries[i]
 		if !r.includesBucket(e.Bucket) {
@@ -134,7 +104,10 @@ func (r *run) resend(ctx context.Context, s *savedDir, entries []Entry) error {
 			}
 			continue
 		}
-		late := slices.ContainsFunc(entries[i+1:min(len(entries), i+1+e.Newer)], func(o Entry) bool { return o.Key == e.Key && o.Bucket == e.Bucket && r.list.wasRecovered(&o) })
+		late := slices.ContainsFunc(entries[i+1:min(len(entries), i+1+e.Newer)], func(o Entry) bool { return r.list.wasRecovered(&o) })
+		if err := r.list.space.err(); err != nil {
+			return err
+		}
 		item, err := s.newItem(ctx, e)
 		if err == nil {
 			item.OutOfOrder = late

@@ -1,9 +1,9 @@
 package rescue
 
 import (
-	"bytes"
+	"bufio"
 	"errors"
-	"io/fs"
+	"io"
 	"os"
 	"path/filepath"
 	"sync"
@@ -21,7 +21,8 @@ type sentKeys struct {
 
 	mu     sync.Mutex
 	file   *os.File // nil until the file is loaded
-	hashes map[xxh3.Uint128]bool
+	space  scratchSpace
+	hashes *diskMap[bool]
 }
 
 // loadLocked reads the file and opens it for writing, unless it is already open. The caller must
@@ -30,24 +31,27 @@ func (k *sentKeys) loadLocked() error {
 	if k.file != nil {
 		return nil
 	}
-	path := filepath.Join(k.dir, sentKeysFileName)
-	b, err := os.ReadFile(path)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	file, err := os.OpenFile(filepath.Join(k.dir, sentKeysFileName), os.O_CREATE|os.O_RDWR, privateFileMode)
+	if err != nil {
 		return err
 	}
-	k.hashes = map[xxh3.Uint128]bool{}
-	for r := bytes.NewReader(b); ; {
-		var h [16]byte
-		if n, _ := r.Read(h[:]); n < len(h) {
+	k.space.dir, k.hashes = k.dir, newDiskMap[bool](&k.space)
+	var h [16]byte
+	var end int64
+	for r := bufio.NewReader(file); ; end += int64(len(h)) {
+		if _, err = io.ReadFull(r, h[:]); err != nil {
 			break
 		}
-		k.hashes[hashFromBytes(h)] = true
+		k.hashes.set(hashFromBytes(h), true)
 	}
-	k.file, err = os.OpenFile(path, os.O_CREATE|os.O_WRONLY, privateFileMode)
-	if err == nil { // If the last hash is truncated, seek to its start so that it is overwritten.
-		_, err = k.file.Seek(int64(len(b)/16*16), 0)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		_, err = file.Seek(end, io.SeekStart) // a truncated last hash is overwritten
 	}
-	return err
+	if err != nil {
+		return errors.Join(err, file.Close())
+	}
+	k.file = file
+	return nil
 }
 
 func hashFromBytes(b [16]byte) (h xxh3.Uint128) {
@@ -63,8 +67,11 @@ func hashObjectKey(bucket, key string) xxh3.Uint128 { return xxh3.HashString128(
 func (k *sentKeys) has(bucket, key string) (bool, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	err := k.loadLocked()
-	return k.hashes[hashObjectKey(bucket, key)], err
+	if err := k.loadLocked(); err != nil {
+		return false, err
+	}
+	sent := k.hashes.get(hashObjectKey(bucket, key))
+	return sent, k.space.err()
 }
 
 func (k *sentKeys) add(bucket, key string) error {
@@ -74,10 +81,9 @@ func (k *sentKeys) add(bucket, key string) error {
 		return err
 	}
 	h := hashObjectKey(bucket, key)
-	if k.hashes[h] {
-		return nil
+	if !k.hashes.set(h, true) {
+		return k.space.err()
 	}
-	k.hashes[h] = true
 	b := h.Bytes()
 	_, err := k.file.Write(b[:])
 	return err
@@ -87,7 +93,7 @@ func (k *sentKeys) close() error {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.file == nil {
-		return nil
+		return k.space.close()
 	}
-	return k.file.Close()
+	return errors.Join(k.space.close(), k.file.Close())
 }

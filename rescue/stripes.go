@@ -19,10 +19,58 @@ var (
 	errTooManyExcluded    = errors.New("too few intact shards after excluding suspect shards")
 )
 
-// shardFinder locates shards on all drives.
+// shardIndex lists the shards on one drive. Each call can cost a seek.
+type shardIndex interface {
+	Shards(data id.Data) []disk.Shard
+}
+
+// shardFinder locates shards on the drives.
 type shardFinder struct {
-	drives []*disk.Drive
+	drives []shardIndex
+	byID   map[string]int // position in drives
 	codecs erasure.CodecCache
+}
+
+func newShardFinder(drives []*disk.Drive) *shardFinder {
+	s := &shardFinder{byID: map[string]int{}}
+	for i, d := range drives {
+		s.drives, s.byID[string(d.ID[:])] = append(s.drives, d), i
+	}
+	return s
+}
+
+// search passes the shards of dataID on the recorded drives to use. If there are too few, or if use
+// fails, it adds the shards on all other drives and tries again, because the record may be outdated.
+// The length argument is the size of the data in bytes.
+func (s *shardFinder) search(ctx context.Context, dataID id.Data, length int64, recorded [][]byte, use func([]*shardSet) error) error {
+	var shards []disk.Shard
+	try := func() error {
+		generations, err := s.groupShards(shards, length)
+		if err != nil {
+			return err
+		}
+		return use(generations)
+	}
+	var probed []int
+	for _, drive := range recorded {
+		if i, ok := s.byID[string(drive)]; ok && !slices.Contains(probed, i) {
+			shards, probed = append(shards, s.drives[i].Shards(dataID)...), append(probed, i)
+		}
+	}
+	err := try()
+	if err == nil || ctx.Err() != nil || isTargetError(err) {
+		return err
+	}
+	tried := len(shards)
+	for i, drive := range s.drives {
+		if !slices.Contains(probed, i) {
+			shards = append(shards, drive.Shards(dataID)...)
+		}
+	}
+	if len(shards) == tried {
+		return err
+	}
+	return try()
 }
 
 // shardSet holds the available shards of one generation of a data ID.
@@ -32,23 +80,21 @@ type shardSet struct {
 	shards [][]disk.Shard // by shard index; a shard can have copies on several drives
 }
 
-// find returns the generations of dataID that have enough shards to decode the data, most complete
+// groupShards returns the generations that have enough shards to decode the data, most complete
 // first, or an error if there are none. Several generations can exist if the cluster stopped while
-// re-encoding the data. The length argument is the size of the data in bytes.
-func (s *shardFinder) find(dataID id.Data, length int64) ([]*shardSet, error) {
+// re-encoding the data.
+func (s *shardFinder) groupShards(shards []disk.Shard, length int64) ([]*shardSet, error) {
 	var found []*shardSet
-	for _, drive := range s.drives {
-		for _, shard := range drive.Shards(dataID) {
-			l := erasure.Layout{Scheme: erasure.Scheme{K: shard.K, M: shard.M}, BlockLen: shard.BlockLen, Length: length, Generation: shard.Data.Generation()}
-			if l.Validate() != nil || l.ShardLen() != shard.Length {
-				continue // the shard length does not match the manifest
-			}
-			i := slices.IndexFunc(found, func(set *shardSet) bool { return set.Layout == l })
-			if i < 0 {
-				i, found = len(found), append(found, &shardSet{Layout: l, shards: make([][]disk.Shard, l.Shards())})
-			}
-			found[i].shards[shard.Index] = append(found[i].shards[shard.Index], shard)
+	for _, shard := range shards {
+		l := erasure.Layout{Scheme: erasure.Scheme{K: shard.K, M: shard.M}, BlockLen: shard.BlockLen, Length: length, Generation: shard.Data.Generation()}
+		if l.Validate() != nil || l.ShardLen() != shard.Length {
+			continue // the shard length does not match the manifest
 		}
+		i := slices.IndexFunc(found, func(set *shardSet) bool { return set.Layout == l })
+		if i < 0 {
+			i, found = len(found), append(found, &shardSet{Layout: l, shards: make([][]disk.Shard, l.Shards())})
+		}
+		found[i].shards[shard.Index] = append(found[i].shards[shard.Index], shard)
 	}
 	if len(found) == 0 {
 		return nil, newTooFewShardsError(nil)

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"strings"
-	"sync"
 
 	"github.com/zeebo/xxh3"
 )
@@ -17,28 +16,20 @@ import (
 
 // nameSet is a case-insensitive set of file names, because some file systems ignore case. It is
 // safe for concurrent use.
-type nameSet struct {
-	mu     sync.Mutex
-	hashes map[uint64]struct{}
-}
+type nameSet struct{ hashes *diskMap[bool] }
 
 // add inserts name and reports whether it was not already in the set.
-func (s *nameSet) add(name string) bool {
-	hash := xxh3.HashString(strings.ToLower(name))
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.hashes == nil {
-		s.hashes = map[uint64]struct{}{}
-	}
-	_, found := s.hashes[hash]
-	s.hashes[hash] = struct{}{}
-	return !found
+func (s nameSet) add(name string) bool {
+	return s.hashes.set(xxh3.HashString128(strings.ToLower(name)), true)
 }
 
 // publish links a finished temporary file to its final path. It overwrites an existing file only if
 // that file is a partially written copy of the same data.
 func (f *Folder) publish(tempPath, finalPath string) error {
 	unused := f.usedNames.add(finalPath)
+	if err := f.space.err(); err != nil {
+		return err
+	}
 	err := f.linkNoReplace(tempPath, finalPath)
 	if err != nil && unused && f.isTornCopy(finalPath, tempPath) {
 		return f.root.Rename(tempPath, finalPath)

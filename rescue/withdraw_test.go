@@ -85,10 +85,9 @@ func TestDeletedVersionIsWithdrawn(t *testing.T) {
 		if b, err := os.ReadFile(filepath.Join(dir, AuxDirName, "versions", "b", "k", "02")); err != nil || string(b) != "later" {
 			t.Errorf("after the %s run, the deleted version is %q: %v", run, b, err)
 		}
-		s := &savedDir{}
-		all, err := s.load(filepath.Join(dir, AuxDirName, ListFileName))
-		if err != nil || len(all) != 1 || all[0].Version != "01" || !all[0].Newest || all[0].File != "b/k" || len(s.deleted) != 1 {
-			t.Errorf("after the %s run, the list has %+v and %+v: %v", run, all, s.deleted, err)
+		all, deleted, err := readSavedList(t, filepath.Join(dir, AuxDirName, ListFileName))
+		if err != nil || len(all) != 1 || all[0].Version != "01" || !all[0].Newest || all[0].File != "b/k" || len(deleted) != 1 {
+			t.Errorf("after the %s run, the list has %+v and %+v: %v", run, all, deleted, err)
 		}
 	}
 

@@ -150,6 +150,20 @@ func (g *Group) Versions(bucket id.Bucket, key string) ([]*metapb.Manifest, erro
 	return g.loadVersions(encodeObjectKey(bucket[:], key)), g.err
 }
 
+// RecordedDrives returns the IDs of the drives on which the shards of a part were recorded, or nil if
+// there is no readable record. The result is a hint, because shard moves are not replayed. Unlike the
+// other methods, RecordedDrives is safe for concurrent use.
+func (g *Group) RecordedDrives(p *metapb.Part) [][]byte {
+	if p.Placement != nil { // the part comes from a replayed command
+		return p.Placement.Drives
+	}
+	placement := &metapb.Placement{}
+	if b, err := g.records.Get(recordKey(tableData, p.DataId)); err != nil || proto.Unmarshal(b, placement) != nil {
+		return nil
+	}
+	return placement.Drives
+}
+
 // loadVersions returns the versions of an encoded object key, including the changes made by
 // replayed commands.
 func (g *Group) loadVersions(object string) []*metapb.Manifest {
