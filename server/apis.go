@@ -28,8 +28,12 @@ func (s *server) newAccessStore() (*access.Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--oidc-ca: %w", err)
 	}
+	sessions := s.cfg.keys.SessionSecrets
+	if s.cfg.SecretMayBePublic {
+		sessions = nil
+	}
 	return access.New(access.Config{
-		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: s.cfg.keys.SessionSecrets, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
+		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: sessions, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
 		Level: func() release.Level { return s.directory.View().Level },
 	})
 }
@@ -38,7 +42,7 @@ func (s *server) newAccessStore() (*access.Store, error) {
 func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, names kms.Names, operator *operations.Operator, replication *replicationService) (*s3.Server, error) {
 	minio, err := minioadmin.New(minioadmin.Config{
 		Credentials: accessStore.Lookup, Users: accessStore, Buckets: engine, Cluster: operator, Traces: operator,
-		Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
+		ImpliedPermissions: s.cfg.ImpliedPermissions, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
 		RootAccessKey: s.cfg.Root.User, ClientInfo: func(r *http.Request) (string, bool) { return s.api.Load().Client(r) },
 	})
 	if err != nil {

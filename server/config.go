@@ -58,6 +58,9 @@ type Config struct {
 	// the cluster's root key. If it is zero, a new standalone server generates a secret and stores
 	// it on its drives.
 	Secret secret.Cluster
+	// SecretMayBePublic makes session tokens depend on the root key instead of Secret, which would let
+	// anybody who knows it forge them.
+	SecretMayBePublic bool
 	// Root holds the operator's credentials, which have full access.
 	Root secret.Root
 	// Scheme is the initial erasure coding scheme of a new cluster. If it is zero, the server chooses
@@ -96,6 +99,11 @@ type Config struct {
 	// PlaceholderRoles makes AssumeRole treat a RoleArn that is not the ARN of a role as if it were
 	// absent.
 	PlaceholderRoles bool
+	// ImpliedPermissions adds the permissions that MinIO implies to the policies that are created or
+	// attached through MinIO's admin API.
+	ImpliedPermissions bool
+	// HTTPSOnly rejects requests over plain HTTP, except for health checks.
+	HTTPSOnly bool
 	// DefaultOwnership is the object ownership setting for a new bucket if the request does not
 	// specify one. The default is acl.Enforced, which disables ACLs.
 	DefaultOwnership acl.Ownership

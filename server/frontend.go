@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"encoding/xml"
 	"errors"
 	"log/slog"
 	"net"
@@ -51,6 +52,7 @@ type frontend struct {
 	domains     []string                     // base domains of virtual-hosted buckets; see s3.ParseDomains
 	apis        atomic.Pointer[handlers]     // nil until the engine has started
 	earlyAdmin  atomic.Pointer[admin.Server] // admin calls that work without metadata; nil until the drives are open
+	httpsOnly   bool                         // see Config.HTTPSOnly
 	holdUntil   time.Time                    // until when a request waits for the engine to start, instead of failing
 	bodyTimeout time.Duration                // 0 means the default
 	// audit is the audit log for all APIs except S3, which writes its own entries. The audit and
@@ -112,6 +114,11 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		r = rewriteMinIOHealthCheck(r)
 	}
 	ours := strings.HasPrefix(r.URL.Path, OperationsPrefix) && !hosted
+	if isProbe := ours && (r.URL.Path == OperationsPrefix+"live" || r.URL.Path == OperationsPrefix+"ready"); f.httpsOnly && r.TLS == nil && !isProbe {
+		f.setBodyDeadline(w, r)
+		respondWithError(w, r, http.StatusBadRequest, "InvalidRequest", "This server accepts only HTTPS. Use an https:// address.")
+		return
+	}
 	forAdmin := ours && strings.HasPrefix(r.URL.Path, admin.Prefix)
 	h := f.apis.Load()
 	for h == nil && !ours && time.Now().Before(f.holdUntil) && wait.Sleep(r.Context(), startPollInterval) == nil {
@@ -159,12 +166,16 @@ func (f *frontend) setBodyDeadline(w http.ResponseWriter, r *http.Request) {
 // respondStarting sends the ServiceUnavailable error that clients receive while the server is
 // starting. S3 clients retry after this error.
 func respondStarting(w http.ResponseWriter, r *http.Request) {
-	w.Header().Set("Content-Type", "application/xml")
 	w.Header().Set("Retry-After", "1")
-	w.WriteHeader(http.StatusServiceUnavailable)
+	respondWithError(w, r, http.StatusServiceUnavailable, "ServiceUnavailable", "The server is starting. See /-/ready for details.")
+}
+
+// respondWithError sends an S3 error. The code and the message must not need escaping.
+func respondWithError(w http.ResponseWriter, r *http.Request, status int, code, message string) {
+	w.Header().Set("Content-Type", "application/xml")
+	w.WriteHeader(status)
 	if r.Method != http.MethodHead {
-		_, _ = w.Write([]byte(`<?xml version="1.0" encoding="UTF-8"?>` + "\n" +
-			`<Error><Code>ServiceUnavailable</Code><Message>The server is starting. See /-/ready for details.</Message></Error>`))
+		_, _ = w.Write([]byte(xml.Header + "<Error><Code>" + code + "</Code><Message>" + message + "</Message></Error>"))
 	}
 }
 

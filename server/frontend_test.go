@@ -6,6 +6,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"holdfast/api/admin"
 )
 
 // On a bucket's host name, a path that starts with /-/ is an object key and not an operational
@@ -133,5 +135,19 @@ func TestStartingServerHoldsRequestsBriefly(t *testing.T) {
 				t.Errorf("the engine starts after %s: status %d, want %d", startsAfter, w.Code, want)
 			}
 		})
+	}
+}
+
+func TestHTTPSOnlyAllowsOnlyProbesOverHTTP(t *testing.T) {
+	f := &frontend{operations: &opsHandler{}, httpsOnly: true}
+	api := http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})
+	f.start(api, api, api)
+	for url, want := range map[string]int{
+		"https://s/bucket": 200, "http://s/-/live": 200, "http://s/minio/health/live": 200, "http://s/bucket": 400, "http://s" + admin.Prefix + "status": 400,
+	} {
+		w := httptest.NewRecorder()
+		if f.ServeHTTP(w, httptest.NewRequest(http.MethodGet, url, http.NoBody)); w.Code != want {
+			t.Errorf("%s: status %d, want %d", url, w.Code, want)
+		}
 	}
 }

@@ -3,6 +3,7 @@ package server_test
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/xml"
 	"io"
 	"net/http"
 	"net/netip"
@@ -10,9 +11,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/credentials"
+
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/testsupport/servertest"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // postWithoutTLS sends a signed POST over plain HTTP. If proto is not empty, it is sent as
@@ -73,6 +78,39 @@ func TestSecretKeysNeedTLS(t *testing.T) {
 		}
 		if text := r.CallIAM(t, "ListAccessKeys", "UserName", "ann"); !allowed && strings.Count(text, "<AccessKeyId>") != 2 {
 			t.Errorf("a rejected request created an access key for ann:\n%s", text)
+		}
+	}
+}
+
+// If the token did not depend on the option, it would be sealed with the cluster secret.
+func TestSessionsDoNotDependOnSecretThatMayBePublic(t *testing.T) {
+	slowtest.Integration(t)
+	t.Parallel()
+	f := servertest.New(t, 1, erasure.Scheme{})
+	var session *credentials.Credentials
+	for _, public := range []bool{true, false} {
+		f.Config.SecretMayBePublic = public
+		r := f.Start(t)
+		if session == nil {
+			var issued struct {
+				Keys credentials.AssumeRoleResult `xml:"GetSessionTokenResult"`
+			}
+			_, text := postWithoutTLS(t, r, "", "sts", "/", "Action=GetSessionToken&Version=2011-06-15")
+			if err := xml.Unmarshal([]byte(text), &issued); err != nil {
+				t.Fatal(err)
+			}
+			keys := issued.Keys.Credentials
+			session = credentials.NewStaticV4(keys.AccessKey, keys.SecretKey, keys.SessionToken)
+		}
+		c, err := minio.New(r.Address, &minio.Options{Creds: session, Region: "us-east-1", MaxRetries: 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := c.ListBuckets(t.Context()); (err == nil) != public {
+			t.Errorf("with the option set to %t: %v", public, err)
+		}
+		if err := r.Stop(); err != nil {
+			t.Fatal(err)
 		}
 	}
 }

@@ -203,7 +203,7 @@ func (s *server) listen() (failed <-chan error, info Ready, err error) {
 		return nil, Ready{}, err
 	}
 	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}
-	s.frontend = &frontend{domains: s.cfg.Domains, operations: ops}
+	s.frontend = &frontend{domains: s.cfg.Domains, operations: ops, httpsOnly: s.cfg.HTTPSOnly}
 	if !s.cfg.Network.Enabled() {
 		s.frontend.holdUntil = time.Now().Add(maxStartHold)
 	}

@@ -59,6 +59,11 @@ func (f *fixture) Release(ctx context.Context, name string) error {
 
 func newFixture(t *testing.T) *fixture {
 	t.Helper()
+	return newCustomFixture(t, false)
+}
+
+func newCustomFixture(t *testing.T, impliedPermissions bool) *fixture {
+	t.Helper()
 	b := &fixture{t: t}
 	b.Store = storetest.New(t, func(c *s3.Config) { c.MinIO, c.Replicas = b, b })
 	var err error
@@ -70,7 +75,8 @@ func newFixture(t *testing.T) *fixture {
 	if b.Scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: b.Engine, Metadata: b.Meta}); err != nil {
 		t.Fatal(err)
 	}
-	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, RootAccessKey: storetest.User, Users: b.Access, Buckets: b.Engine, Cluster: fakeCluster{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now})
+	b.api, err = minioadmin.New(minioadmin.Config{Credentials: b.Access.Lookup, RootAccessKey: storetest.User, Users: b.Access, Buckets: b.Engine, Cluster: fakeCluster{}, Stores: b.targets, Scanner: b.Scanner, Rand: rand.Reader, Now: time.Now,
+		ImpliedPermissions: impliedPermissions})
 	if err != nil {
 		t.Fatal(err)
 	}

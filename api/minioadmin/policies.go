@@ -37,7 +37,7 @@ func minioPolicyName(arn string) string {
 // serviceAccountPolicy returns the policy to store for a service account, and its source. Both are
 // "" if the account inherits the permissions of its user. Clients request inheritance by sending a
 // policy whose elements are all empty.
-func serviceAccountPolicy(doc json.RawMessage) (translated, source string) {
+func (s *Server) serviceAccountPolicy(doc json.RawMessage) (translated, source string) {
 	var p map[string]any
 	blank := len(doc) == 0 || json.Unmarshal(doc, &p) == nil
 	for _, v := range p {
@@ -46,7 +46,26 @@ func serviceAccountPolicy(doc json.RawMessage) (translated, source string) {
 	if blank {
 		return "", ""
 	}
-	return miniopolicy.Translate(doc, miniopolicy.AdminAPI).Text, string(policy.Compact(doc))
+	return s.translate(doc), string(policy.Compact(doc))
+}
+
+// translate converts a client's policy to an IAM document.
+func (s *Server) translate(doc []byte) string {
+	if s.cfg.ImpliedPermissions {
+		return miniopolicy.Translate(doc, miniopolicy.AdminAPI).Text
+	}
+	return miniopolicy.Translate(doc, miniopolicy.SyntaxOnly).Text
+}
+
+// findPolicy returns the policy with the given name. Unless implied is set, it returns a built-in
+// policy without the permissions that MinIO implies.
+func (s *Server) findPolicy(ctx context.Context, name string, implied bool) (*access.ManagedPolicy, error) {
+	m, err := s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), name)
+	if err != nil || implied || policy.MinIOName(m.ARN()) == "" {
+		return m, err
+	}
+	builtIn, _ := policy.FindCanned(policy.MinIOName(m.ARN()))
+	return s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), builtIn.ARN)
 }
 
 func (s *Server) listPolicies(ctx context.Context, _ *request) (any, error) {
@@ -62,11 +81,7 @@ func (s *Server) listPolicies(ctx context.Context, _ *request) (any, error) {
 }
 
 func (s *Server) policyInfo(ctx context.Context, r *request) (any, error) {
-	m, err := s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), r.Get("name"))
-	if err == nil && policy.MinIOName(m.ARN()) != "" { // show the document without the implied entries
-		builtIn, _ := policy.FindCanned(policy.MinIOName(m.ARN()))
-		m, err = s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), builtIn.ARN)
-	}
+	m, err := s.findPolicy(ctx, r.Get("name"), false)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +101,7 @@ func (s *Server) addPolicy(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	account, name, doc := s.operatorAccountID(), r.Get("name"), miniopolicy.Translate(source, miniopolicy.AdminAPI).Text
+	account, name, doc := s.operatorAccountID(), r.Get("name"), s.translate(source)
 	m, err := s.cfg.Users.MinIOPolicy(ctx, account, name)
 	switch {
 	case access.IsNotFound(err), err == nil && m.Account != account:
@@ -181,7 +196,7 @@ func (s *Server) applyAssociation(ctx context.Context, a association, attach boo
 	}
 	var arns []string
 	for _, p := range a.Policies { // resolve all names first, so that an unknown name changes nothing
-		m, err := s.cfg.Users.MinIOPolicy(ctx, s.operatorAccountID(), p)
+		m, err := s.findPolicy(ctx, p, s.cfg.ImpliedPermissions)
 		if !attach && access.IsNotFound(err) {
 			continue
 		}

@@ -27,8 +27,9 @@ type photoFixture struct {
 	version string
 }
 
-func newPhotoFixture(t *testing.T) photoFixture {
-	b := newFixture(t)
+func newPhotoFixture(t *testing.T) photoFixture { return withPhotos(t, newCustomFixture(t, true)) }
+
+func withPhotos(t *testing.T, b *fixture) photoFixture {
 	createVersionedBuckets(t, b, "photos")
 	info, err := b.PutObject(t.Context(), "photos", "cat", strings.NewReader("meow"), 4, minio.PutObjectOptions{})
 	if err != nil {
@@ -93,6 +94,12 @@ func TestMinIONamesAndImpliedPermissionsWork(t *testing.T) {
 	)
 	b.wantAccess("a$b!", true, true)
 	b.wantAccess("service", true, true)
+}
+
+func TestPermissionsAreNotImpliedByDefault(t *testing.T) {
+	b := withPhotos(t, newFixture(t))
+	b.replay(step{"PUT add-canned-policy?name=photos", readPhotos, 200, ""}, setPolicy("photos,readonly", "ann"))
+	b.wantAccess("ann", false, false)
 }
 
 func TestDisabledGroupDeniesAllRequestsOfMembers(t *testing.T) {

@@ -106,11 +106,14 @@ type Config struct {
 	RootAccessKey string
 	// ClientInfo returns the client's address and whether it used TLS, for policy conditions.
 	ClientInfo func(*http.Request) (address string, secure bool)
-	Users      Users
-	Buckets    Buckets
-	Cluster    Cluster
-	Stores     Stores
-	Scanner    Scanner
+	// ImpliedPermissions adds the permissions that MinIO implies to the policies that clients create
+	// or attach.
+	ImpliedPermissions bool
+	Users              Users
+	Buckets            Buckets
+	Cluster            Cluster
+	Stores             Stores
+	Scanner            Scanner
 	// Traces streams request traces from all nodes. If nil, "mc admin trace" is rejected.
 	Traces Traces
 	// Rand is the source of randomness, normally crypto/rand.Reader.

@@ -70,7 +70,7 @@ func (t *translation) enabledTargets(prefix string) (all []targetVariables) {
 }
 
 func (v targetVariables) addAuditTarget(kind string) error {
-	target, err := v.parse("audit-"+kind+v.suffix, kind)
+	target, err := v.parse(kind+v.suffix+"-audit", kind) // a notification target ends with its kind
 	if err != nil {
 		return err
 	}

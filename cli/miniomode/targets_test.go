@@ -48,7 +48,7 @@ func TestTargetVariablesAreTranslated(t *testing.T) {
 		"@NATS_ENABLE=on @NATS_ADDRESS=h:4222 @NATS_SUBJECT=s @NATS_JETSTREAM=on @NATS_CERT_AUTHORITY=ca.pem":    "_-nats tls://h:4222 s ca.pem",
 		"@AMQP_ENABLE=on @AMQP_URL=amqp://u:p@h:5672/v @AMQP_ROUTING_KEY=key":                                    "_-amqp amqp://h:5672/v key u p",
 		"@REDIS_ENABLE=on @REDIS_ADDRESS=h:6379 @REDIS_KEY=list @REDIS_FORMAT=access @REDIS_PASSWORD=p":          "_-redis redis://h:6379 list p",
-		"MINIO_AUDIT_WEBHOOK_ENABLE_x=on MINIO_AUDIT_WEBHOOK_ENDPOINT_x=h MINIO_AUDIT_WEBHOOK_BATCH_SIZE_x=5000": "audit-webhook_x http://h 1000 audit-webhook_x /data/NODE/audit",
+		"MINIO_AUDIT_WEBHOOK_ENABLE_x=on MINIO_AUDIT_WEBHOOK_ENDPOINT_x=h MINIO_AUDIT_WEBHOOK_BATCH_SIZE_x=5000": "webhook_x-audit http://h 1000 webhook_x-audit /data/NODE/audit",
 	} {
 		if got := translateTargets(variables); got != strings.Replace(want, "NODE", drive.NodeDirName, 1) {
 			t.Errorf("%s:\n got %s\nwant %s", variables, got, want)

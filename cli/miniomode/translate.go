@@ -25,7 +25,8 @@ type Result struct {
 	Data []string
 	// Root holds the root credentials. It is zero if MinIO's variables do not set them.
 	Root secret.Root
-	// Secret is the cluster secret to use if none is configured. It may be zero.
+	// Secret is the cluster secret to use if none is configured. It may be zero, or come from a public
+	// example.
 	Secret secret.Cluster
 	// BucketPolicies maps names in --buckets to the anonymous access that a new bucket gets.
 	BucketPolicies map[string]string
@@ -111,7 +112,7 @@ func (t *translation) applyAddress() { t.setFrom("address", "MINIO_ADDRESS", "MI
 
 // applyLeniency accepts the requests that MinIO accepts and AWS rejects.
 func (t *translation) applyLeniency() {
-	t.enable("ignore-acls", "placeholder-roles", "post-signature-v2", "allow-weak-password")
+	t.enable("ignore-acls", "placeholder-roles", "implied-permissions", "post-signature-v2", "allow-weak-password")
 	if t.value("tls-cert") == "" { // MinIO serves either HTTP or HTTPS
 		t.enable("secrets-over-http")
 	}
@@ -169,6 +170,7 @@ func (t *translation) applyCertificates() {
 	if hasCertificate(search) && (dir == "" || !cmdline.FileExists(filepath.Join(dir, "ca.pem"))) && t.value("tls-cert") == "" {
 		t.set("tls-cert", search, filepath.Join(search, "public.crt"))
 		t.set("tls-key", search, filepath.Join(search, "private.key"))
+		t.enable("https-only")
 		t.errs.Add(t.flags.Set("certs-dir", "")) // MinIO does not write to the directory
 		dir = ""
 	}
@@ -219,6 +221,10 @@ func (t *translation) applyOpenID() {
 func (t *translation) applyMasterKey() {
 	const variable = "MINIO_KMS_SECRET_KEY"
 	_, key, _ := strings.Cut(t.get(variable), ":")
+	// MinIO's image sets the default name even if there is no such file.
+	if file := t.values[variable+"_FILE"]; t.values[variable]+key == "" && file != "" && file != "kms_master_key" {
+		t.errs.Add(fmt.Errorf("%s_FILE names no file with NAME:KEY; mount the file, or remove the variable", variable))
+	}
 	if t.values[variable]+key == "" || t.flags.Changed("join") {
 		return
 	}

@@ -56,9 +56,10 @@ func describe(c *server.Config) []string {
 	var words []string
 	for name, value := range map[string]any{
 		"user": c.Root.User, "password": c.Root.Password(), "address": c.Address, "data": c.Data, "region": c.Region, "any-region": c.AnyRegion,
-		"domains": c.Domains, "cors": c.CORSOrigins, "lenient": c.IgnoreACLs && c.PlaceholderRoles, "http-secrets": c.SecretsOverHTTP,
+		"domains": c.Domains, "cors": c.CORSOrigins, "lenient": c.IgnoreACLs && c.PlaceholderRoles && c.ImpliedPermissions, "http-secrets": c.SecretsOverHTTP,
 		"console": c.Console, "console-address": c.ConsoleAddress, "buckets": c.Bootstrap.Buckets, "policies": c.Bootstrap.BucketPolicies,
-		"scheme": c.Scheme, "cert": c.TLSCert, "secret": !c.Secret.IsZero(), "issuer": c.SignIn.Issuer, "claim": c.SignIn.PolicyClaim,
+		"scheme": c.Scheme, "cert": c.TLSCert, "secret": !c.Secret.IsZero(),
+		"public-secret": c.SecretMayBePublic, "https-only": c.HTTPSOnly, "issuer": c.SignIn.Issuer, "claim": c.SignIn.PolicyClaim,
 		"join": c.Network.Join, "expect": c.Network.Expect, "peer": c.Network.Peer, "gossip": c.Network.Gossip, "name": c.Network.Name,
 	} {
 		words = append(words, strings.NewReplacer(" ", ",", dir, ".").Replace(fmt.Sprintf("%s=%v", name, value)))
@@ -73,7 +74,7 @@ func TestMinIOSettings(t *testing.T) {
 	files := map[string]string{"password": "from-a-file\n", "tls/public.crt": "", "own/public.crt": "", "own/ca.pem": "",
 		"config.env": "# settings\nexport MINIO_ROOT_USER=\"filed\"\nMINIO_VOLUMES=\"./a ./b ./c\"\n"}
 	for name, c := range map[string]struct{ env, args, want, warning string }{
-		"defaults":             {minioRoot + "MINIO_UPDATE=off", "data", "data=[./data] any-region=true cors=[*] lenient=true http-secrets=true console=true secret=false", ""},
+		"defaults":             {minioRoot + "MINIO_UPDATE=off", "data", "data=[./data] any-region=true cors=[*] lenient=true http-secrets=true console=true secret=false https-only=false", ""},
 		"old credentials":      {"MINIO_ROOT_USER=half MINIO_ACCESS_KEY=minioadmin MINIO_SECRET_KEY=minioadmin", "data", "user=minioadmin password=minioadmin", ""},
 		"files":                {minioRoot + "MINIO_ROOT_USER_FILE=missing MINIO_ROOT_PASSWORD_FILE=password", "data", "user=admin password=from-a-file", ""},
 		"environment file":     {minioRoot + "MINIO_CONFIG_ENV_FILE=config.env", "data", "user=filed data=[./a,./b,./c]", ""},
@@ -84,9 +85,9 @@ func TestMinIOSettings(t *testing.T) {
 		"Bitnami":              {minioRoot + "MINIO_API_PORT_NUMBER=1 MINIO_CONSOLE_PORT_NUMBER=2 MINIO_DATA_DIR=d MINIO_DEFAULT_BUCKETS=one:public;two", "", "address=:1 console-address=:2 data=[./d] buckets=[one,two] policies=map[one:public]", ""},
 		"parity":               {minioRoot + "MINIO_STORAGE_CLASS_STANDARD=EC:3", "a{1...8} b{1...8}", "scheme=5+3", ""},
 		"parity of one drive":  {minioRoot + "MINIO_STORAGE_CLASS_STANDARD=EC:2", "data", "scheme=0+0", "no redundancy"},
-		"certificate":          {minioRoot, "-S tls data", "cert=./tls/public.crt http-secrets=false", ""},
+		"certificate":          {minioRoot, "-S tls data", "cert=./tls/public.crt http-secrets=false https-only=true", ""},
 		"own certificate":      {minioRoot, "-S own data", "cert=", ""},
-		"master key":           {minioRoot + "MINIO_KMS_SECRET_KEY=key:" + testSecret + " MINIO_KMS_AUTO_ENCRYPTION=off", "data", "secret=true", ""},
+		"master key":           {minioRoot + "MINIO_KMS_SECRET_KEY=key:" + testSecret + " MINIO_KMS_AUTO_ENCRYPTION=off", "data", "secret=true public-secret=true", ""},
 		"unknown variable":     {minioRoot + "MINIO_SCANNER_SPEED=canary", "data", "", "MINIO_SCANNER_SPEED is ignored"},
 		"OpenID":               {provider, "data", "issuer=https://id.test claim=policy", ""},
 		"OpenID with a role":   {provider + openID + "ROLE_POLICY_A=readonly", "data", "issuer=https://id.test claim=", "HOLDFAST_OIDC_ROLE"},
@@ -123,6 +124,7 @@ func TestMinIOSettingsThatAreRejected(t *testing.T) {
 		{minioRoot + "MINIO_API_ROOT_ACCESS=off", "data", "MINIO_API_ROOT_ACCESS is not supported"},
 		{minioRoot + "MINIO_POLICY_PLUGIN_URL=canary", "data", "IAM policies"},
 		{minioRoot + "MINIO_KMS_KES_ENDPOINT=canary", "data", "HOLDFAST_VAULT_ADDRESS"},
+		{minioRoot + "MINIO_KMS_SECRET_KEY_FILE=missing", "data", "mount the file"},
 		{minioRoot + "MINIO_KMS_SECRET_KEY=canary", "data", "NAME:KEY"},
 		{minioRoot + "MINIO_STORAGE_CLASS_STANDARD=EC:3", "d{1...4}", "at most 2"},
 		{minioRoot + "MINIO_DISTRIBUTED_MODE_ENABLED=yes", "/data", "MINIO_DISTRIBUTED_NODES"},

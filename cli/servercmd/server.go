@@ -98,6 +98,7 @@ Durations: 30s, 15m, 12h, 7d.`,
 	cmdline.PathVar(flags, &f.credentialsFile, "credentials-file", "", "`file` with the lines HOLDFAST_ROOT_USER=… and HOLDFAST_ROOT_PASSWORD=…, mode 0600")
 	cmdline.PathVar(flags, &f.secretsDir, local.SecretsDirFlag, "", "`directory` with the files cluster.secret and credentials; each is used only if no other flag or variable sets it")
 	flags.StringVar(&f.consoleAddress, "console-address", "", "second listen `address` for clients, as in MinIO; turns on --console, which is also served at --address")
+	cmdline.BoolVar(flags, &f.base.HTTPSOnly, "https-only", false, "reject requests over plain HTTP, except for health checks")
 	cmdline.BoolVar(flags, &f.allowWeak, "allow-weak-password", false, "accept a root password that equals the user name or is MinIO's default, with a warning")
 	cmdline.BoolVar(flags, &f.minioMode, miniomode.Flag, false, "accept MinIO's flags and variables, and the requests that MinIO accepts (default: on if the program is called minio)")
 	f.settings.bind(flags)
@@ -187,12 +188,14 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	cfg.Root, err = f.rootCredentials()
 	errs.Add(err)
 	cfg.Secret, cfg.Bootstrap.BucketPolicies, cfg.Bootstrap.Targets = f.minio.Secret, f.minio.BucketPolicies, f.minio.Targets
+	cfg.SecretMayBePublic = !f.minio.Secret.IsZero()
 	secretFile := f.secretFile
 	if secretFile == "" && os.Getenv(local.EnvSecret) == "" && f.secretsDir != "" {
 		secretFile = filepath.Join(f.secretsDir, local.SecretFileName)
 	}
 	if isCluster || secretFile != "" || os.Getenv(local.EnvSecret) != "" { // otherwise the server generates one
 		cfg.Secret, err = local.LoadClusterSecret(secretFile)
+		cfg.SecretMayBePublic = false
 		if secretFile == "" && os.Getenv(local.EnvSecret) == "" {
 			err = cmp.Or(checkNoGeneratedSecret(cfg.Data), err)
 		}

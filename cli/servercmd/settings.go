@@ -62,6 +62,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringArrayVar(&s.corsOrigins, "cors-origin", nil, "`origin` from which browsers may send S3 requests to buckets without CORS rules, with * as a wildcard; repeatable")
 	cmdline.BoolVar(f, &s.base.IgnoreACLs, "ignore-acls", false, "accept canned ACLs such as public-read in buckets that have ACLs off; they grant nothing")
 	cmdline.BoolVar(f, &s.base.PlaceholderRoles, "placeholder-roles", false, "let AssumeRole ignore a RoleArn that is a placeholder, and return a session for the caller")
+	cmdline.BoolVar(f, &s.base.ImpliedPermissions, "implied-permissions", false, "add the permissions that MinIO implies to the policies that mc creates or attaches")
 	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced),
 		"object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
 	cmdline.BoolVar(f, &s.base.BlockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
@@ -172,7 +173,7 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	if s.base.DrainTimeout <= 0 {
 		errs.Add(errors.New("--drain-timeout must be positive"))
 	}
-	if s.base.ScrubInterval == 0 && s.scrubFlag.Changed {
+	if s.base.ScrubInterval == 0 && s.scrubFlag != nil && s.scrubFlag.Changed {
 		cfg.ScrubInterval = -1
 	}
 	cfg.LifecycleInterval, cfg.LifecycleDay, err = s.lifecycle.intervals()

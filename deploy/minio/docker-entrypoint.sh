@@ -37,7 +37,10 @@ elif ! command -v -- "$1" >/dev/null; then
   set -- minio "$@"
 fi
 
-# MinIO's image reads the root credentials from Docker secrets with these names.
+# MinIO's image reads the master key and the root credentials from Docker secrets with these names.
+if [ -f /run/secrets/kms_master_key ]; then
+  export MINIO_KMS_SECRET_KEY_FILE="${MINIO_KMS_SECRET_KEY_FILE:-/run/secrets/kms_master_key}"
+fi
 if [ -f /run/secrets/access_key ] && [ -f /run/secrets/secret_key ]; then
   export MINIO_ROOT_USER_FILE="${MINIO_ROOT_USER_FILE:-/run/secrets/access_key}"
   export MINIO_ROOT_PASSWORD_FILE="${MINIO_ROOT_PASSWORD_FILE:-/run/secrets/secret_key}"

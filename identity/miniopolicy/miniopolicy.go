@@ -32,6 +32,8 @@ const (
 	// AdminAPI is a policy that a client stores through MinIO's admin API. Its author may have written
 	// it for Holdfast, so the translation keeps the entries that have no effect in MinIO.
 	AdminAPI
+	// SyntaxOnly is like AdminAPI, but the translation does not change the permissions.
+	SyntaxOnly
 )
 
 // Translation is a MinIO policy rewritten to have the same meaning in Holdfast.
@@ -59,7 +61,9 @@ func Translate(doc []byte, use Use) Translation {
 	if t.top == nil {
 		return Translation{Text: t.text}
 	}
-	t.convertSyntax()
+	if t.convertSyntax(); use == SyntaxOnly {
+		return Translation{t.encode(), t.notes}
+	}
 	if use != AdminAPI {
 		t.removeIneffectiveActions()
 	}
