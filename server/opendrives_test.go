@@ -111,7 +111,7 @@ func TestOtherDrivesOpenWhileOneRebuildsItsIndex(t *testing.T) {
 	allowRead := make(chan struct{})
 	cfg.Drive.FS = vfs.NewFaulty(vfs.OS{}, func(call vfs.Call) vfs.Fault {
 		if call.Op == vfs.OpRead && strings.HasPrefix(call.Path, filepath.Join(slow, "shards")) {
-			<-allowRead
+			return vfs.Fault{Hang: allowRead}
 		}
 		return vfs.Fault{}
 	})
