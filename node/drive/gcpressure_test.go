@@ -1,6 +1,7 @@
 package drive
 
 import (
+	"errors"
 	"io/fs"
 	"math/rand/v2"
 	"path/filepath"
@@ -144,18 +145,21 @@ func TestNearlyFullDriveTakesRandomOverwrites(t *testing.T) {
 		record := log.RecordSize(logPayloadSize(testSpec(0, 65536, length)))
 		perWriter, overwrites := int(total*85/100/record/writers), int(3*total/record/writers)
 		live := make([]node.Spec, perWriter*writers)
+		for i := range live {
+			live[i] = testSpec(i, 65536, length)
+			put(t, d, live[i], content(live[i], 1))
+		}
+		settledStatus(t, d)
 		var next atomic.Int64
+		next.Store(int64(len(live)))
 		var all sync.WaitGroup
 		for w := range writers {
 			all.Go(func() {
 				own, random := live[w*perWriter:][:perWriter], rand.New(rand.NewPCG(1, uint64(w)))
-				for i := range perWriter + overwrites {
-					s, slot := testSpec(int(next.Add(1)), 65536, length), i
-					err := tryPut(d, s, content(s, 1))
-					if i >= perWriter && err == nil {
-						slot = random.IntN(perWriter)
-						err = d.Delete(t.Context(), []node.Shard{own[slot].Shard})
-					}
+				for i := range overwrites {
+					s, slot := testSpec(int(next.Add(1)), 65536, length), random.IntN(perWriter)
+					// The clock stands still, so the index's timer would not apply the deletion.
+					err := errors.Join(tryPut(d, s, content(s, 1)), d.Delete(t.Context(), []node.Shard{own[slot].Shard}), d.index.Flush())
 					if err != nil || d.ReadOnly() {
 						t.Errorf("write %d: %v, status %+v", i, err, d.Status())
 						return

@@ -262,8 +262,13 @@ func (s *spaceTracker) allocate(n int64, inLog bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	fits := func() bool { return s.writableLocked(inLog)+s.log.reclaimable-s.pending >= n }
-	if s.refresh(statfsTTL); !fits() {
-		s.refresh(spaceCheckMaxAge) // the estimate does not include recent deletions
+	s.refresh(statfsTTL)
+	switch { // measure again before rejecting a shard, because the estimate ignores recent deletions
+	case fits():
+	case s.written > 0:
+		s.refresh(0)
+	default:
+		s.refresh(spaceCheckMaxAge)
 	}
 	if s.failed != nil {
 		return s.failed
