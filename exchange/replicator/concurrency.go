@@ -15,8 +15,6 @@ import (
 )
 
 const (
-	// MaxConnections is the number of connections that a Peer can keep busy.
-	MaxConnections = maxConcurrency + maxBulkTransfers
 	// minConcurrency, initialConcurrency and maxConcurrency are numbers of concurrent transfers from
 	// one node to one target, not counting bulk transfers (see outbox.IsBulk).
 	minConcurrency     = 8
