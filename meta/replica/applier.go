@@ -26,6 +26,7 @@ type applier struct {
 
 	results []*metapb.Result // results of the current transaction
 	sampled []deletion
+	shared  sharedEffects
 }
 
 // applyJob is a unit of work for the applier. It usually holds either a snapshot to install or the
@@ -128,6 +129,7 @@ func (a *applier) runJobs(jobs []applyJob) (err error) {
 		n := 1
 		switch j := &jobs[0]; {
 		case j.drop:
+			a.shared.discard(j.r.group)
 			err = a.deleteState(j.r)
 		case j.forced != nil:
 			err = a.storeLostMembers(j)
@@ -286,7 +288,9 @@ func (a *applier) applyEntry(s *rangeStore, j *applyJob, e *pb.Entry) (res *meta
 	if err != nil {
 		return nil, err
 	}
+	a.shared.load(c, e.GetData())
 	if res, err = c.applyTo(s, a.l.cfg.Apply); err == nil {
+		a.shared.publish(c, e.GetData())
 		j.r.deleted.Observe(c.cmd, res)
 		a.sampleDeletion(j.r, c.cmd)
 	}

@@ -2,8 +2,10 @@ package replica
 
 import (
 	"slices"
+	"sync"
 	"time"
 
+	"github.com/zeebo/xxh3"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
@@ -29,6 +31,13 @@ const (
 	unknownLag = 24 * time.Hour
 	// maxLastChangeScan is the maximum number of entries that lastChangeTime scans for a command.
 	maxLastChangeScan = 64
+	// maxSharedEffectsBytes limits the effects that wait for one standby. It allows for about 3,500
+	// overwrites. effectsOverhead approximates the memory of a result and of the bookkeeping.
+	maxSharedEffectsBytes, effectsOverhead = 8 << 20, 1 << 10
+	// maxApplyBacklog is the number of stored but unapplied entries above which a standby logs a
+	// warning, once every backlogWarningTicks. A hard disk applies that many overwrites in about 40
+	// minutes if its tables are not cached.
+	maxApplyBacklog, backlogWarningTicks = 100_000, uint64(time.Hour / tickInterval)
 )
 
 // isStandby reports whether raftID is a standby.
@@ -67,6 +76,109 @@ func (l *loop) submitBatchIfDue() {
 	}
 }
 
+// sharedEffects passes the writes of each command from the replica that ran it to the group's
+// standbys on the same host. Running an overwrite or a deletion reads three records, each of which
+// costs a seek on a hard disk, whereas replaying its writes reads nothing. The commandCache holds
+// the writes too briefly for standbys, which apply entries seconds after the voters.
+//
+// Each applier has one sharedEffects. A standby that finds no effects runs the command itself.
+type sharedEffects struct {
+	mu         sync.Mutex
+	recipients map[uint32][]*sharedEffects // by group: those of the other local drives with a standby
+	received   map[uint32]*effectsQueue    // by group
+}
+
+// effectsQueue holds the effects that a standby has yet to apply, in the order of the log.
+type effectsQueue struct {
+	items []queuedEffects
+	bytes int
+}
+
+type queuedEffects struct {
+	at       entryID
+	checksum uint64 // of the command, because a group that is restored from a backup can reuse at
+	bytes    int
+	effects  *commandEffects
+}
+
+// localStandbys returns the sharedEffects of the other local drives that hold a standby of r's
+// group, or a voter on a fallback drive.
+func (l *loop) localStandbys(r *replica) (found []*sharedEffects) {
+	for raftID, drive := range r.config.members {
+		if other := l.host.driveLoop(drive); other != nil && other != l && (r.config.isStandby(raftID) || l.isFallback(drive)) {
+			found = append(found, &other.apply.shared)
+		}
+	}
+	return found
+}
+
+func (s *sharedEffects) setRecipients(group uint32, recipients []*sharedEffects) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.recipients == nil {
+		s.recipients = map[uint32][]*sharedEffects{}
+	}
+	s.recipients[group] = recipients
+}
+
+// publish passes the effects of an applied command to the recipients. data is the encoded command.
+func (s *sharedEffects) publish(c *cachedCommand, data []byte) {
+	s.mu.Lock()
+	recipients := s.recipients[c.group]
+	s.mu.Unlock()
+	effects := c.effects.Load()
+	if len(recipients) == 0 || effects == nil {
+		return
+	}
+	item := queuedEffects{at: c.at, checksum: xxh3.Hash(data), bytes: effectsOverhead, effects: effects}
+	for _, w := range effects.writes {
+		item.bytes += len(w.key) + len(w.value)
+	}
+	for _, recipient := range recipients {
+		recipient.receive(c.group, item)
+	}
+}
+
+// receive queues item, unless the queue is full or already has that entry or a later one.
+func (s *sharedEffects) receive(group uint32, item queuedEffects) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := s.received[group]
+	if q == nil {
+		if s.received == nil {
+			s.received = map[uint32]*effectsQueue{}
+		}
+		q = &effectsQueue{}
+		s.received[group] = q
+	}
+	if n := len(q.items); q.bytes+item.bytes <= maxSharedEffectsBytes && (n == 0 || q.items[n-1].at.index < item.at.index) {
+		q.items, q.bytes = append(q.items, item), q.bytes+item.bytes
+	}
+}
+
+// load sets the effects of c if they have been received, and discards those of earlier entries.
+// data is the encoded command.
+func (s *sharedEffects) load(c *cachedCommand, data []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for q := s.received[c.group]; q != nil && len(q.items) > 0 && q.items[0].at.index <= c.at.index; {
+		item := q.items[0]
+		q.items[0] = queuedEffects{}
+		q.items, q.bytes = q.items[1:], q.bytes-item.bytes
+		if item.at == c.at && item.checksum == xxh3.Hash(data) {
+			c.effects.CompareAndSwap(nil, item.effects)
+		}
+	}
+}
+
+// discard releases the state of a group whose replica is being removed from the drive.
+func (s *sharedEffects) discard(group uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.recipients, group)
+	delete(s.received, group)
+}
+
 // standbyProgress is the leader's record of how far one standby is behind.
 type standbyProgress struct {
 	// index is the commit index that was sampled at tick. Once the standby has stored that index,
@@ -77,10 +189,17 @@ type standbyProgress struct {
 	syncedTick uint64
 }
 
-// trackStandbys is called on every tick. If r is the leader, it updates the lag of the standbys. If
-// r is a standby, it clears the known leader after a timeout, because Raft does so only for members
-// that can campaign.
+// trackStandbys is called on every tick, and selects the recipients of r's effects. If r is the
+// leader, it updates the lag of the standbys. If r is a standby, it warns of an apply backlog, and
+// clears the known leader after a timeout, because Raft does so only for members that can campaign.
 func (l *loop) trackStandbys(r *replica) {
+	if l.tick%standbyWriteTicks == 0 {
+		l.apply.shared.setRecipients(r.group, l.localStandbys(r))
+	}
+	if l.tick%backlogWarningTicks == 0 && r.config.isStandby(r.id) && r.hard.commit > r.raftApplied+maxApplyBacklog {
+		l.cfg.Logger.Warn("a standby replica stores changes faster than its disk can apply them",
+			"group", r.group, "drive", l.drive.ID, "unapplied", r.hard.commit-r.raftApplied)
+	}
 	if r.config.isStandby(r.id) && r.lead != raft.None && !l.hasActiveLeader(r) {
 		_ = r.node.ForgetLeader() // fails only with lease-based reads
 	}
