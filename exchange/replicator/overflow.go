@@ -40,6 +40,8 @@ type queueState struct {
 	events  uint64
 	oldest  time.Time // time of the oldest event, or of the listing if there is none
 	dropped time.Time // when an event was last dropped
+	// dropCount is the total number of dropped events. It decreases when the count of an outbox expires.
+	dropCount uint64
 }
 
 // queueState summarizes outboxes, which were listed at or after the given time.
@@ -50,6 +52,7 @@ func (s *Scan) queueState(outboxes []*metapb.Outbox, listed time.Time) queueStat
 			continue
 		}
 		q.events += box.Next - box.First
+		q.dropCount += box.Dropped
 		if t := time.UnixMilli(box.OldestMs).UTC(); box.OldestMs > 0 && t.Before(q.oldest) {
 			q.oldest = t
 		}
@@ -64,7 +67,7 @@ func (s *Scan) queueState(outboxes []*metapb.Outbox, listed time.Time) queueStat
 // changed. earlierOldest is the value of q.oldest in an earlier call, or zero if there was none.
 func (s *Scan) updateFromQueue(q queueState, earlierOldest, now time.Time) (changed bool) {
 	switch {
-	case q.dropped.After(s.Began) && q.dropped.After(s.Overflowed):
+	case s.hasNewDrops(q):
 		// Approximate the time of the first dropped event with the time of the oldest queued event.
 		// The two are close, because drops are detected quickly.
 		r := &Recovery{Since: q.oldest}
@@ -72,7 +75,10 @@ func (s *Scan) updateFromQueue(q queueState, earlierOldest, now time.Time) (chan
 			r.ChangedSince = earlierOldest.Add(-maxClockSkew)
 		}
 		s.handleOverflow(r, now)
-		s.Overflowed = q.dropped
+		s.Overflowed, s.Dropped = q.dropped, q.dropCount
+		return true
+	case q.dropCount != s.Dropped: // all counts have expired
+		s.Dropped = q.dropCount
 		return true
 	case !s.Delivered.IsZero():
 		return false
@@ -84,6 +90,13 @@ func (s *Scan) updateFromQueue(q queueState, earlierOldest, now time.Time) (chan
 		s.Delivered, s.Confirmed, s.Unconfirmed = now, Checkpoint{}, Checkpoint{}
 	}
 	return true
+}
+
+// hasNewDrops reports whether events may have been dropped that s has not taken into account. The
+// times are not sufficient, because they come from the clocks of different nodes. A lower count also
+// qualifies, because the expiry of one outbox's count can hide new drops in another outbox.
+func (s *Scan) hasNewDrops(q queueState) bool {
+	return q.dropCount > 0 && q.dropCount != s.Dropped || q.dropped.After(s.Began) && q.dropped.After(s.Overflowed)
 }
 
 // handleOverflow arranges for dropped events to be replaced.
@@ -103,7 +116,8 @@ func (s *Scan) handleOverflow(r *Recovery, now time.Time) {
 
 // startRecovery replaces s with a new scan that recovers dropped events.
 func (s *Scan) startRecovery(r *Recovery, now time.Time) {
-	*s = Scan{Bucket: s.Bucket, Began: now, Since: r.Since, Targets: s.Targets, History: s.history(), Recovery: r, Overflowed: s.Overflowed, revision: s.revision}
+	*s = Scan{Bucket: s.Bucket, Began: now, Since: r.Since, Targets: s.Targets, History: s.history(), Recovery: r,
+		Overflowed: s.Overflowed, Dropped: s.Dropped, revision: s.revision}
 }
 
 // returnTo makes the scan continue from a position up to which all of its events were delivered.

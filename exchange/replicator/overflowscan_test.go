@@ -92,3 +92,45 @@ func TestRecoverySelectsVersions(t *testing.T) {
 		}
 	}
 }
+
+// A node with a fast clock has stamped an earlier drop, so the time of the last drop does not change.
+func TestScanDetectsDropWithEarlierTimestamp(t *testing.T) {
+	s := &fakeStore{}
+	for n := range 2 * maxQueuedEvents {
+		s.addVersions(fmt.Sprintf("%05d", n), 1)
+	}
+	scanner := s.startScan(t)
+	fast := &metapb.Outbox{BucketName: "bucket", Target: "dr", Dropped: 1, DroppedMs: scanner.cfg.Now().Add(24 * time.Hour).UnixMilli()}
+	box := &metapb.Outbox{BucketName: "bucket", Target: "dr"}
+	s.outboxes = func() []*metapb.Outbox { return []*metapb.Outbox{fast, box} }
+	delivered := map[string]bool{}
+	for range 10 {
+		if err := scanner.runRound(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if box.Dropped == 0 {
+			box.Dropped, box.DroppedMs, s.posted = uint64(len(s.posted)), scanner.cfg.Now().UnixMilli(), nil
+		}
+		for i := range s.posted {
+			delivered[s.posted[i].VersionID] = true
+		}
+		s.posted = nil
+	}
+	if lags := scanner.Lags(); len(delivered) != len(s.versions) || len(lags) > 0 {
+		t.Errorf("%d of %d versions were delivered, and the lags are %v", len(delivered), len(s.versions), lags)
+	}
+}
+
+func TestChangedDropCountStartsOneRecovery(t *testing.T) {
+	now := time.Unix(1_800_000_000, 0).UTC()
+	for count, want := range map[uint64]bool{0: false, 4: true, 5: false, 6: true} {
+		s := Scan{Began: now, Ended: now, Delivered: now, Dropped: 5}
+		q := queueState{oldest: now, dropCount: count}
+		if s.updateFromQueue(q, now, now); (s.Recovery != nil) != want || s.Dropped != count {
+			t.Errorf("after the count changed from 5 to %d: %+v", count, s)
+		}
+		if s.updateFromQueue(q, now, now) {
+			t.Errorf("the unchanged count %d changed the scan: %+v", count, s)
+		}
+	}
+}

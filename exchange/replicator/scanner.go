@@ -73,6 +73,8 @@ type Scan struct {
 	Repeat   *Recovery `json:"repeat,omitempty"`
 	// Overflowed is the time of the last dropped event that the scan has taken into account.
 	Overflowed time.Time `json:"overflowed,omitzero"`
+	// Dropped is the total number of dropped events that the outboxes last reported.
+	Dropped uint64 `json:"dropped,omitempty"`
 	// Confirmed is the position up to which the scan's events have been delivered. Unconfirmed is the
 	// next such position.
 	Confirmed   Checkpoint `json:"confirmed,omitzero"`
