@@ -79,14 +79,19 @@ func (g *group) markAcked(ack *metapb.AckEvents, boxes []*outboxState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, b := range boxes {
-		next := ack.Acked[i].Next
-		if next > b.acked {
-			g.unacked -= int(min(next-b.acked, uint64(max(g.unacked, 0))))
-			b.acked = next
-		}
+		g.advanceAcked(b, ack.Acked[i].Next)
 		if b.acked == b.next && b.backlog() == 0 && !b.queued && !b.backingOff {
 			delete(g.boxes, b.outboxKey)
 		}
+	}
+}
+
+// advanceAcked records that an outbox no longer stores the events before the given position. g.mu
+// must be held.
+func (g *group) advanceAcked(box *outboxState, position uint64) {
+	if position > box.acked {
+		g.unacked -= int(min(position-box.acked, uint64(max(g.unacked, 0))))
+		box.acked = position
 	}
 }
 

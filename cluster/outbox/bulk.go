@@ -1,6 +1,7 @@
 package outbox
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"time"
@@ -58,18 +59,47 @@ func (s *outboxState) splitPage(page []*metapb.Event) (direct, deferred []*metap
 }
 
 // ackLimit returns the position of the first event that must stay in the outbox. It ignores events
-// that the outbox must already have dropped, because waiting for them would cause further drops.
+// that the outbox has already dropped, because waiting for them would cause further drops.
 func (s *outboxState) ackLimit() uint64 {
 	limit := s.next
 	for _, l := range s.lanes {
 		for _, e := range l.events {
-			if s.tail-e.Position <= MaxEventsPerOutbox {
+			if e.Position >= s.acked && s.tail-e.Position <= MaxEventsPerOutbox {
 				limit = min(limit, e.Position)
 				break
 			}
 		}
 	}
 	return limit
+}
+
+// detectDroppedLaneEvents reads the stored start of each outbox in which a lane prevents an
+// acknowledgment, so that ackLimit can ignore dropped events. The start cannot be computed, because
+// the capacity depends on the group's other outboxes. Only a new event causes a drop, so an outbox is
+// read only if it has grown.
+func (g *group) detectDroppedLaneEvents(ctx context.Context) {
+	var blocked []*outboxState
+	g.mu.Lock()
+	for _, b := range g.boxes {
+		if b.tail > b.checkedTail && b.ackLimit() < b.next {
+			blocked = append(blocked, b)
+		}
+	}
+	g.mu.Unlock()
+	for _, b := range blocked {
+		read := &metapb.ReadOutbox{Bucket: b.bucket[:], Target: b.target}
+		a, err := g.runner.cfg.Metadata.Query(ctx, g.number, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: read}})
+		if err != nil {
+			g.runner.cfg.Logger.Debug("cannot read an outbox; will retry", "group", g.number, "error", err)
+			return
+		}
+		g.mu.Lock()
+		for _, stored := range a.Outboxes {
+			b.checkedTail = stored.Next
+			g.advanceAcked(b, min(stored.First, b.next))
+		}
+		g.mu.Unlock()
+	}
 }
 
 // lanesAreFull reports whether an outbox must wait for one of its lanes. g.mu must be held.

@@ -104,3 +104,35 @@ func TestBulkEventForRemovedTargetCountsAsDropped(t *testing.T) {
 		w.stop(0)
 	})
 }
+
+// An outbox has less capacity than MaxEventsPerOutbox if its group has many outboxes.
+func TestDroppedBulkEventReleasesSmallOutbox(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const capacity, events = 100, 600
+		w := startBulkTransfer(t, 1)
+		defer w.stop(0)
+		time.Sleep(time.Second / 2) // write between acknowledgments, so that their order is fixed
+		for n := 1; n <= events; n++ {
+			w.put(otherKey, capacity)
+			time.Sleep(time.Second)
+			if n == capacity-1 {
+				if all, _ := w.outboxes(); len(all) != 1 || all[0].Next-all[0].First != capacity {
+					t.Errorf("the undelivered event was acknowledged: %v", all)
+				}
+			}
+		}
+		time.Sleep(time.Minute)
+		if all, _ := w.outboxes(); len(all) != 1 || all[0].Dropped != 1 || all[0].First != all[0].Next {
+			t.Errorf("want an empty outbox that has dropped one event, got %v", all)
+		}
+		// A later event for the same key is still stored, so it must not be acknowledged.
+		w.put(0, capacity)
+		w.put(otherKey, capacity)
+		time.Sleep(time.Minute)
+		if all, _ := w.outboxes(); len(all) != 1 || all[0].Next-all[0].First != 2 {
+			t.Errorf("want an outbox with two events, got %v", all)
+		}
+		time.Sleep(2 * time.Hour)
+		w.checkAllDelivered()
+	})
+}

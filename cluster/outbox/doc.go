@@ -16,7 +16,7 @@
 //     sequencer field to detect duplicates.
 //  3. An unreachable target delays only its own workers, and never blocks a write.
 //  4. The replication of a large object delays only later events for its key, as long as the lanes
-//     have capacity. The events after it stay in the outbox until it has been delivered.
+//     have capacity. The events after it stay in the outbox until it is delivered or dropped.
 //
 // The outboxes are the only persistent state, and a new leader resumes by reading them. In normal
 // operation no reads are needed, because the replica passes each applied event to

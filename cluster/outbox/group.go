@@ -55,6 +55,7 @@ func (g *group) run(ctx context.Context) {
 		}
 	}
 	for g.isLeader() && wait.SleepOrWake(g.ctx, wait.NextTick(g.runner.cfg.AckInterval), g.ackNow) {
+		g.detectDroppedLaneEvents(g.ctx)
 		g.acknowledge(g.ctx)
 	}
 }

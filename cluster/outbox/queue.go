@@ -15,14 +15,15 @@ type outboxKey struct {
 type outboxState struct {
 	outboxKey
 	next     uint64          // position of the next event to deliver or defer, or 0 if it must be read from the group
-	acked    uint64          // all earlier positions are acknowledged
+	acked    uint64          // all earlier positions are acknowledged or dropped
 	tail     uint64          // position after the newest known event
 	buffered []*metapb.Event // consecutive events starting at next; the rest are only in the group's tables
 	oldestMs int64           // time of the event at next in Unix milliseconds, or 0 if unknown
 	dropped  uint64          // last known count of events dropped by the group
 
-	lanes    map[string]*lane // undelivered events before next, by key
-	deferred int              // number of events in lanes
+	lanes       map[string]*lane // undelivered events before next, by key
+	deferred    int              // number of events in lanes
+	checkedTail uint64           // end of the stored outbox when detectDroppedLaneEvents last read it
 
 	queued     bool // in its worker's queue
 	rejections int  // consecutive times that the target rejected the bucket
