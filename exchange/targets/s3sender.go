@@ -8,14 +8,19 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/exchange/replicator"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/sysinfo"
 	"holdfast/internal/telemetry"
 	"holdfast/proto/metapb"
 )
 
-// maxS3Connections is the maximum number of concurrent connections to one S3 target. More
-// connections would not help even with a large backlog, because opening a connection costs more
-// than sending a small object.
-const maxS3Connections = 64
+const (
+	// pooledS3Connections is the maximum number of idle connections to one S3 target. On a node whose
+	// open file limit is below ampleFileLimit, it is also the maximum number of all connections.
+	pooledS3Connections = 64
+	// ampleFileLimit is the open file limit from which only the replicator's limit of 512 concurrent
+	// transfers applies. Eight busy targets then use a sixteenth of the files.
+	ampleFileLimit = 65_536
+)
 
 // s3Sender replicates versions to an S3 target. It does not deliver messages.
 type s3Sender struct{ *replicator.Peer }
@@ -27,14 +32,23 @@ func (t *Targets) newS3Sender(target *Target, creds *Credentials) (sender, error
 	if creds.User == "" || creds.Password == "" {
 		return nil, errors.New("an s3 target requires an access key and a secret key; provide them with --target-credentials")
 	}
-	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, t.cfg.Region), sigv4.Credentials{AccessKey: creds.User, SecretKey: creds.Password}, maxS3Connections)
+	to, err := newS3Client(target, creds, t.cfg.Region, sysinfo.ProcessLimits().Files)
 	if err != nil {
 		return nil, err
 	}
-	to.LimitConnections()
 	return s3Sender{replicator.NewPeer(t.cfg.Versions, t.cfg.Metadata, target.Name, to, replicator.Permissions{
 		CheckDestination: func(owner, bucket string) error { return t.checkOwnerAccess(target, owner, bucket) }, CanDecrypt: t.cfg.CanDecrypt,
 		CheckAuthor: t.cfg.CheckAuthor, SSEC: target.ReplicateSSEC}, t.cfg.Logger)}, nil
+}
+
+// newS3Client returns a client for an S3 target whose connections fit the given open file limit.
+func newS3Client(target *Target, creds *Credentials, defaultRegion string, fileLimit int) (*client.Client, error) {
+	keys := sigv4.Credentials{AccessKey: creds.User, SecretKey: creds.Password}
+	to, err := client.New(target.URL, target.CA, cmp.Or(target.Region, defaultRegion), keys, pooledS3Connections)
+	if err == nil && fileLimit < ampleFileLimit {
+		to.LimitConnections()
+	}
+	return to, err
 }
 
 // resendFailed schedules a scan of every bucket that replicates to the named target. The scans
