@@ -92,7 +92,7 @@ var minioEnvAdvice = [][2]string{
 	{"MINIO_IDENTITY_OPENID_", "set HOLDFAST_OIDC_ISSUER and HOLDFAST_OIDC_CLIENT_ID instead"},
 	{"MINIO_NOTIFY_", `create the target with "holdfast admin target add"`},
 	{"MINIO_AUDIT_", "set HOLDFAST_AUDIT_LOG and HOLDFAST_AUDIT_TARGET instead"},
-	{"MINIO_", "remove it, because Holdfast has no such setting"},
+	{"MINIO_", "Holdfast has no such setting"},
 }
 
 // minioEnvWarning returns a warning if name is a MinIO variable that has no effect, and otherwise

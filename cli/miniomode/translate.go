@@ -181,6 +181,16 @@ func (t *translation) applyCertificates() {
 	}
 }
 
+// ContainerCAs returns the paths at which a server in this container usually keeps its CA
+// certificate. It returns nil unless the environment is that of such a server.
+func ContainerCAs() []string {
+	if root, err := Credentials(os.Environ()); err != nil || root.IsZero() || !sysinfo.InContainer() {
+		return nil
+	}
+	own := filepath.Join(drive.NodeDirName, "certs", "ca.pem")
+	return []string{filepath.Join("/data", own), filepath.Join("/bitnami/minio/data", own), "/data/certs/ca.pem", "/certs/ca.pem"}
+}
+
 func hasCertificate(dir string) bool {
 	return dir != "" && cmdline.FileExists(filepath.Join(dir, "public.crt"))
 }

@@ -100,12 +100,15 @@ func checkNoMinIOData(dirs []string) error {
 			return fmt.Errorf(`%s contains MinIO's data (.minio.sys), which Holdfast cannot read in place. To move it:
   1. Keep MinIO running on this volume.
   2. Start Holdfast on a new, empty volume.
-  3. Copy the users and buckets (see docs/migrate.md):
+  3. Write MINIO_ROOT_USER=... and MINIO_ROOT_PASSWORD=... to the file old.env, with mode 0600.
+  4. Copy the users and buckets ("holdfast admin import --help" explains each step):
        holdfast admin import source add old --url http://MINIO:9000 --credentials-file old.env
        holdfast admin import plan old
        holdfast admin import users old
        holdfast admin import start old
-       holdfast admin import switch old`, dir)
+       holdfast admin import verify old
+       holdfast admin import switch old
+       holdfast admin import finish old`, dir)
 		}
 	}
 	return nil

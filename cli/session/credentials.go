@@ -106,7 +106,7 @@ func (cli *CLI) RootCAs() (*x509.CertPool, error) {
 		return pool, nil
 	}
 	var pool *x509.CertPool
-	for _, file := range []string{devCA, local.ComposeCA, cli.Installed.CA} {
+	for _, file := range append([]string{devCA, local.ComposeCA, cli.Installed.CA}, miniomode.ContainerCAs()...) {
 		if !cmdline.FileExists(file) {
 			continue
 		}

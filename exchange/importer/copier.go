@@ -60,6 +60,7 @@ type copier struct {
 	deferLargeObjects bool
 	objectLock        bool // the bucket has object lock enabled
 	ciphertext        ciphertextSupport
+	rangeVersions     int // see Config.RangeVersions
 }
 
 // syncKey makes the local versions of a key match the source. The local argument lists the existing

@@ -44,6 +44,8 @@ type Config struct {
 	// Secret is the cluster's root key. It encrypts the secret access keys of the import sources.
 	// Required.
 	Secret secret.Cluster
+	// RangeVersions is the size of the ranges that are listed concurrently. The default is 10,000.
+	RangeVersions int
 	// PassInterval is the pause between passes. The default is 30 s.
 	PassInterval time.Duration
 	// PollInterval is how often the jobs are checked for changes. The default is 2 s.

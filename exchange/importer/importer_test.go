@@ -75,6 +75,7 @@ func (s *store) startImporter(t *testing.T, leads *fakeLeader, edit ...func(*imp
 	cfg := importer.Config{
 		Engine: s.Engine, Metadata: s.Meta, S3: s.API, Root: sigv4.Credentials{AccessKey: rootUser, SecretKey: rootKey}, Secret: s.Secret, Users: s.Access,
 		CheckMasterKey: func(ctx context.Context, keyID string) error { return kms.CheckKey(ctx, s.Keys, kms.Names{}, keyID) },
+		RangeVersions:  7,
 		PassInterval:   10 * time.Millisecond, PollInterval: 5 * time.Millisecond, Logger: slog.New(slog.NewTextHandler(t.Output(), nil)),
 	}
 	for _, f := range edit {

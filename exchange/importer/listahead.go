@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 
+	"golang.org/x/sync/semaphore"
+
 	"holdfast/object"
 )
 
@@ -12,14 +14,12 @@ import (
 // keys divide the source into ranges that can be listed concurrently.
 
 const (
-	// maxRangeVersions is the number of versions per range. Each range lists up to a page more.
+	// maxRangeVersions is the number of versions per range, and the number that a range buffers. Each
+	// range lists up to a page more.
 	maxRangeVersions = 10 * object.MaxListKeys
 	// rangesAhead is the number of ranges that wait for their turn, each with its keys in memory.
 	rangesAhead = 7
 )
-
-// rangeVersions is maxRangeVersions, except in tests.
-var rangeVersions = maxRangeVersions
 
 // A walkFunc calls fn in key order for each key that sorts after startAfter.
 type walkFunc func(ctx context.Context, startAfter string, fn func(keyHistory) error) error
@@ -28,20 +28,33 @@ type walkFunc func(ctx context.Context, startAfter string, fn func(keyHistory) e
 type keyRange struct {
 	end    string // the last key of the range, or "" if the range has no end
 	keys   chan keyHistory
-	err    error       // valid once keys is closed
-	extend chan string // resumes the listing with a new end
+	room   *semaphore.Weighted // limits the versions in keys
+	err    error               // valid once keys is closed
+	extend chan string         // resumes the listing with a new end
 	cancel context.CancelFunc
 }
 
 func (r *keyRange) isBeyond(key string) bool { return r.end != "" && key > r.end }
 
+// weight returns the share of a range's buffer that h takes.
+func (h *keyHistory) weight() int64 { return int64(min(max(1, len(h.versions)), maxRangeVersions)) }
+
+// next returns the next key, or false at the end of the listing.
+func (r *keyRange) next() (keyHistory, bool) {
+	h, ok := <-r.keys
+	if ok {
+		r.room.Release(h.weight())
+	}
+	return h, ok
+}
+
 func (r *keyRange) list(ctx context.Context, walk walkFunc, after, end string) {
 	defer close(r.keys)
 	r.err = walk(ctx, after, func(h keyHistory) error {
-		select {
-		case r.keys <- h:
-		case <-ctx.Done():
+		if err := r.room.Acquire(ctx, h.weight()); err != nil {
+			return err
 		}
+		r.keys <- h
 		for end != "" && h.key > end && ctx.Err() == nil {
 			select {
 			case end = <-r.extend:
@@ -68,7 +81,10 @@ func walkAhead(ctx context.Context, walk walkFunc, startAfter string, nextEnd fu
 		for after, last := startAfter, false; !last && ctx.Err() == nil; {
 			from, end := after, nextEnd(ctx)
 			own, stop := context.WithCancel(ctx)
-			r := &keyRange{end: end, keys: make(chan keyHistory, maxRangeVersions), extend: make(chan string, 1), cancel: stop}
+			r := &keyRange{
+				end: end, keys: make(chan keyHistory, maxRangeVersions), room: semaphore.NewWeighted(maxRangeVersions),
+				extend: make(chan string, 1), cancel: stop,
+			}
 			listings.Go(func() { r.list(own, walk, from, end) })
 			select {
 			case ranges <- r:
@@ -79,7 +95,7 @@ func walkAhead(ctx context.Context, walk walkFunc, startAfter string, nextEnd fu
 	})
 	current := <-ranges
 	for current != nil {
-		h, ok := <-current.keys
+		h, ok := current.next()
 		if !ok {
 			return current.err
 		}
@@ -102,7 +118,7 @@ func nextRange(current, next *keyRange, h keyHistory) (*keyRange, keyHistory) {
 	if next == nil {
 		return nil, h
 	}
-	if first, ok := <-next.keys; ok && first.key == h.key {
+	if first, ok := next.next(); ok && first.key == h.key {
 		current.cancel()
 		return next, first
 	}

@@ -5,15 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"pgregory.net/rapid"
 )
-
-// All tests of this package list their small buckets in several ranges.
-func init() { rangeVersions = 7 }
 
 // walkAll returns the keys that walkAhead reports with the given range ends.
 func walkAll(walk walkFunc, ends []string) (keys []string, err error) {
@@ -84,6 +82,29 @@ func TestParallelListingOverlapsRequests(t *testing.T) {
 		}, ends)
 		if took := time.Since(began); err != nil || len(got) != keys || took > keys*time.Second/6 {
 			t.Errorf("%d keys in %s of simulated time: %v", len(got), took, err)
+		}
+	})
+}
+
+func TestParallelListingBuffersFewVersions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const perKey = 1000
+		var listed, consumed atomic.Int64
+		err := walkAhead(t.Context(), func(_ context.Context, _ string, fn func(keyHistory) error) (err error) {
+			for i := 0; i < 100 && err == nil; i++ {
+				listed.Add(perKey)
+				err = fn(keyHistory{fmt.Sprintf("%03d", i), make([]version, perKey)})
+			}
+			return err
+		}, "", func(context.Context) string { return "" }, func(keyHistory) error {
+			synctest.Wait()
+			if consumed.Add(perKey); listed.Load()-consumed.Load() > maxRangeVersions+perKey {
+				return fmt.Errorf("%d versions are listed, and %d consumed", listed.Load(), consumed.Load())
+			}
+			return nil
+		})
+		if err != nil {
+			t.Error(err)
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -41,7 +42,9 @@ func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report f
 		return c.from.walkKeys(ctx, c.bucket, after, fn)
 	}
 	ends := *lister
-	nextEnd := func(ctx context.Context) string { return ends.nextRangeEnd(ctx, rangeVersions) }
+	nextEnd := func(ctx context.Context) string {
+		return ends.nextRangeEnd(ctx, cmp.Or(c.rangeVersions, maxRangeVersions))
+	}
 	err := walkAhead(ctx, walk, p.After, nextEnd, func(h keyHistory) error {
 		local, err := advanceTo(h.key)
 		if err != nil {

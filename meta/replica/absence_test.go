@@ -88,7 +88,7 @@ func TestRetentionForAbsentMemberIsBounded(t *testing.T) {
 func TestSnapshotWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var free atomic.Int64
-		free.Store(25 << 10)
+		free.Store(30 << 10)
 		s := newAbsenceSim(t, 20<<10, 0, func(s *sim) {
 			s.drives[4].Space = func() (int64, int64) { return free.Load(), 16 << 10 }
 		})
@@ -98,7 +98,7 @@ func TestSnapshotWaitsForSpace(t *testing.T) {
 		if attempts, chunks := s.snapshots.Load(), s.snapshotChunks.Load(); attempts == 0 || attempts > 10 || chunks != attempts {
 			t.Errorf("%d attempts in a minute read %d chunks; want a few that end at the first chunk", attempts, chunks)
 		}
-		free.Store(30 << 10)
+		free.Store(34 << 10)
 		time.Sleep(time.Minute)
 		s.waitEqual(1)
 		s.close()

@@ -82,8 +82,9 @@ type replica struct {
 	refill         refillState
 	queuedAppends  []*pb.Message // storage messages waiting for a snapshot installation
 	sending        map[uint64]*transfer
-	absences       map[uint64]absence // by raft ID
-	received       copyProgress       // progress of the latest incoming snapshot
+	noSpaceUntil   map[id.Drive]uint64 // tick of the next attempt for each drive that had no space for a snapshot
+	absences       map[uint64]absence  // by raft ID
+	received       copyProgress        // progress of the latest incoming snapshot
 
 	term, committed atomic.Uint64 // copies of the fields in hard; see localquorum.go
 

@@ -66,12 +66,12 @@ func newSnapshot(last entryID, c *groupConfig) *pb.Snapshot {
 // sendSnapshot streams the replica's range to a follower on a new goroutine.
 func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 	to, ok := r.config.members[m.GetTo()]
-	if !ok || r.isStreamingTo(m.GetTo()) || l.sending == maxConcurrentSnapshots || l.tick < l.noSpaceUntil[to] {
+	if !ok || r.isStreamingTo(m.GetTo()) || l.sending == maxConcurrentSnapshots || l.tick < r.noSpaceUntil[to] {
 		r.node.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		return
 	}
 	if r.sending == nil {
-		r.sending = make(map[uint64]*transfer)
+		r.sending, r.noSpaceUntil = map[uint64]*transfer{}, map[id.Drive]uint64{}
 	}
 	ctx, cancel := context.WithCancelCause(l.ctx)
 	t := &transfer{cancel: cancel, streaming: true}
@@ -95,7 +95,7 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 				delete(r.sending, m.GetTo())
 				status = raft.SnapshotFailure
 				if kind.Is(err, kind.Full) {
-					l.noSpaceUntil[to] = l.tick + noSpaceRetryTicks
+					r.noSpaceUntil[to] = l.tick + noSpaceRetryTicks
 				}
 				l.cfg.Logger.Warn("cannot send a snapshot", "group", r.group, "to", to, "error", err)
 			}

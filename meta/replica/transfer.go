@@ -91,10 +91,12 @@ func (r *replica) learnerProgress() (progress uint64) {
 }
 
 const (
-	// Snapshots may use half of a drive's reserve, so that a group can regain its redundancy when all
-	// drives are full. A snapshot of at most a sixteenth of the reserve is always accepted.
-	keptReserveDivisor   = 2
-	smallSnapshotDivisor = 16
+	// Snapshots may use a part of a drive's reserve, so that a group can regain its redundancy when all
+	// drives are full. A small snapshot may use more. A drive goes offline once half of its reserve is
+	// used. The values are sixteenths of the reserve.
+	keptForLargeSnapshot = 11
+	keptForSmallSnapshot = 9
+	maxSmallSnapshot     = 1
 	// noSpaceRetryTicks is how long a sender waits after a drive had no space for a snapshot.
 	noSpaceRetryTicks = uint64(30 * time.Second / tickInterval)
 )
@@ -114,7 +116,11 @@ func (c *spaceClaim) update(written, remaining int64) error {
 		return nil
 	}
 	free, reserve := c.l.drive.Space()
-	if room := free - reserve/keptReserveDivisor; all > room && written+remaining > reserve/smallSnapshotDivisor {
+	unit, kept := reserve/16, int64(keptForLargeSnapshot)
+	if written+remaining <= maxSmallSnapshot*unit {
+		all, kept = remaining, keptForSmallSnapshot // it need not wait for the large snapshots
+	}
+	if room := free - kept*unit; all > room {
 		return kind.New(kind.Full, "replica: drive %s has room for %s, but incoming metadata needs %s more; free space or add drives",
 			c.l.drive.ID, quantity.FormatBytes(max(0, room)), quantity.FormatBytes(all))
 	}
