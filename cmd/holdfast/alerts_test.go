@@ -21,7 +21,8 @@ func healthySeries() map[string]string {
 		for series, values := range map[string]string{
 			"up": "1x%d", "holdfast_group_leader{group=1}": "1x%d", "holdfast_drive_up{path=/d}": "1x%d", "holdfast_full_redundancy": "1x%d",
 			"holdfast_repair_failed_total": "0x%d", "holdfast_drive_free_bytes{path=/d}": "50x%d", "holdfast_drive_total_bytes{path=/d}": "100x%d",
-			"holdfast_drive_read_only{path=/d}": "0x%d", "holdfast_scrub_damaged_shards_total": "0x%d", "holdfast_shards_damaged_total": "0x%d",
+			"holdfast_drive_reclaimable_bytes{path=/d}": "0x%d",
+			"holdfast_drive_read_only{path=/d}":         "0x%d", "holdfast_scrub_damaged_shards_total": "0x%d", "holdfast_shards_damaged_total": "0x%d",
 			"holdfast_scrub_wrong_shards_total": "0x%d", "holdfast_shards_mended_total": "0x%d", "holdfast_scrub_undecided_data": "0x%d", "holdfast_lost_data": "0x%d",
 			"holdfast_scrub_damaged_objects": "0x%d", "holdfast_scrub_interval_seconds": "604800x%d", "holdfast_last_scrub_timestamp_seconds": "1+3600x%d", "holdfast_certificate_expiry_timestamp_seconds": "9999999x%d",
 			"holdfast_s3_requests_total{code=200}": "0+60x%d", "holdfast_s3_requests_total{code=500}": "0x%d", "holdfast_events_backlog_seconds{target=t}": "0x%d",

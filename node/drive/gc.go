@@ -101,10 +101,17 @@ func (d *Drive) collectOnce(ctx context.Context) (bool, error) {
 	}
 	d.updateCollectable()
 	s, ok := d.pickGCCandidate()
-	if !ok {
+	if !ok || !d.hasRoomToCopy(s.Segment) {
 		return false, nil
 	}
 	return true, d.collectSegment(ctx, s)
+}
+
+// hasRoomToCopy reports whether a segment's copies, and the log's next segment, leave enough space to
+// keep the drive online. A segment that is mostly garbage is worth that risk.
+func (d *Drive) hasRoomToCopy(s index.Segment) bool {
+	next := cmp.Or(d.cfg.SegmentBytes, d.space.segmentBytes())
+	return s.Shards*2 <= s.Bytes || d.space.usage().Free-s.Shards-next >= d.space.reserve/minFreeDivisor
 }
 
 // updateCollectable passes the segments that have become collectable to the index. A segment is

@@ -2,11 +2,14 @@ package drive
 
 import (
 	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/slowtest"
@@ -105,9 +108,35 @@ func TestRebuildResumesAfterCrashOrShutdown(t *testing.T) {
 	if _, err := Open(ctx, rebuilding); !kind.Is(err, kind.Canceled) {
 		t.Fatalf("Open returned %v after %d copies", err, len(crashed))
 	}
+	if n := storedStateLen(t, cfg); n == releasedStateLen {
+		t.Error("release 0.4.0 would accept the unfinished index")
+	}
 	for _, c := range append(crashed, cfg) {
 		wantResumedRebuild(t, c, live)
 	}
+	if n := storedStateLen(t, cfg); n != releasedStateLen {
+		t.Errorf("release 0.4.0 would reject the finished index, whose state has %d bytes", n)
+	}
+}
+
+// releasedStateLen is the only length of the index's state that releases up to 0.4.0 accept.
+const releasedStateLen = 32
+
+// storedStateLen returns the length of the index's state in a copy of a closed drive's database.
+func storedStateLen(t *testing.T, cfg Config) (n int64) {
+	t.Helper()
+	dir := filepath.Join(vfstest.MemoryDir(t), badgerName)
+	copyDatabaseSnapshot(t, filepath.Join(cfg.Path, badgerName), dir)
+	db, err := badger.Open(badger.DefaultOptions(dir).WithLogger(nil))
+	check(t, err)
+	check(t, errors.Join(db.View(func(txn *badger.Txn) error {
+		item, err := txn.Get([]byte("sp"))
+		if err == nil {
+			err = item.Value(func(v []byte) error { n = int64(len(v)); return nil })
+		}
+		return err
+	}), db.Close()))
+	return n
 }
 
 // A scrub with the old index does not cover the shards that the new index lacks.

@@ -62,7 +62,7 @@ groups:
           action: "Bring unreachable drives back online, or add drives."
 
       - alert: HoldfastDriveNearlyFull
-        expr: holdfast_drive_free_bytes{job="holdfast"} / holdfast_drive_total_bytes{job="holdfast"} < 0.1
+        expr: (holdfast_drive_free_bytes{job="holdfast"} + holdfast_drive_reclaimable_bytes{job="holdfast"}) / holdfast_drive_total_bytes{job="holdfast"} < 0.1
         for: 30m
         labels: {severity: warning}
         annotations:

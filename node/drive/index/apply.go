@@ -211,7 +211,11 @@ func (idx *Index) writeStats(c *batchChanges) error {
 			return fmt.Errorf("index: write stats of segment %d: %w", segment, err)
 		}
 	}
-	if err := c.txn.Set([]byte(stateKey), c.state.encode()); err != nil {
+	state := c.state.encode()
+	if r := idx.replaying; r != nil && r.start.IsZero() {
+		state = append(state, rebuildMark)
+	}
+	if err := c.txn.Set([]byte(stateKey), state); err != nil {
 		return fmt.Errorf("index: write log position: %w", err)
 	}
 	return nil

@@ -18,7 +18,8 @@
 //	"sg" segment u64              live record bytes in that segment:
 //	                              shards u64, deletions u64
 //	"sp"                          position of the last applied record (segment u64, offset u64),
-//	                              number of shards u64, next blob number u64
+//	                              number of shards u64, next blob number u64; during a rebuild,
+//	                              also the byte 1, which releases up to 0.4.0 reject
 //	"sr"                          position at which an unfinished replay started:
 //	                              segment u64, offset u64
 //	"ss"                          the latest scrub pass, 64 bytes:

@@ -159,8 +159,12 @@ func (s state) encode() []byte {
 	return b
 }
 
+// rebuildMark follows the state during a rebuild. It makes releases up to 0.4.0 reject the drive.
+// They would resume the rebuild as an ordinary replay, and drop the shards that were copied.
+const rebuildMark = 1
+
 func decodeState(b []byte) (state, error) {
-	if len(b) != stateLen {
+	if len(b) != stateLen && (len(b) != stateLen+1 || b[stateLen] != rebuildMark) {
 		return state{}, fmt.Errorf("%w: invalid state length %d", ErrFormat, len(b))
 	}
 	return state{

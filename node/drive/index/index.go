@@ -1,6 +1,7 @@
 package index
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -169,7 +170,8 @@ func (idx *Index) Start() error {
 		return err
 	}
 	if idx.replaying.saved {
-		if err := idx.setKey([]byte(replayKey), nil); err != nil {
+		// Remove rebuildMark last, so that it covers every incomplete state.
+		if err := cmp.Or(idx.setKey([]byte(replayKey), nil), idx.setKey([]byte(stateKey), idx.state.encode())); err != nil {
 			return fmt.Errorf("index: finish the replay: %w", err)
 		}
 	}
