@@ -15,6 +15,7 @@ var smallLimitsEnv string
 const (
 	smallRaftLogBytes = 512 << 10
 	smallKeepEntries  = 32
+	smallMissedBytes  = 32 << 10
 )
 
 func (c *Config) readSmallLimitsEnv() {
@@ -25,6 +26,6 @@ func (c *Config) readSmallLimitsEnv() {
 
 func (c *Config) applySmallLimits(r *replica.Config) {
 	if c.Drive.SmallLimits {
-		r.LogBytes, r.KeepEntries = smallRaftLogBytes, smallKeepEntries
+		r.LogBytes, r.KeepEntries, r.MaxMissedBytes = smallRaftLogBytes, smallKeepEntries, smallMissedBytes
 	}
 }

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"math"
 	"time"
 )
@@ -44,11 +45,13 @@ func (l *loop) trackAbsences(r *replica, stateBytes int64, logIsLarge bool) {
 			a.lastTick, a.returned = l.tick, false
 		case !known || l.tick-a.lastTick > catchUpTicks || r.isLeader() && l.leaderView(r).isCaughtUp(raftID):
 			continue
+		case !a.returned && r.st.lastIndex()-a.index <= l.cfg.KeepEntries: // it has missed nothing that is not kept anyway
+			continue
 		default:
 			a.returned = true
 		}
 		missed := r.st.appended - a.appended
-		a.givenUp = a.givenUp || logIsLarge || missed > stateBytes/missedBytesDivisor
+		a.givenUp = a.givenUp || logIsLarge || missed > min(stateBytes/missedBytesDivisor, cmp.Or(l.cfg.MaxMissedBytes, math.MaxInt64))
 		if next == nil {
 			next = map[uint64]absence{}
 		}
@@ -72,15 +75,15 @@ func (r *replica) absenceIndex() uint64 {
 func (l *loop) stateSizes() map[*replica]int64 {
 	sizes := map[*replica]int64{}
 	for _, r := range *l.published.Load() {
-		_, sizes[r] = l.rangeBytes(r.rangeID.Load())
+		_, sizes[r] = l.drive.rangeBytes(r.rangeID.Load())
 	}
 	return sizes
 }
 
 // rangeBytes returns bounds of the size of a range on disk, or zeros if they are unknown.
-func (l *loop) rangeBytes(rangeID uint64) (low, high int64) {
-	if l.drive.PrefixBytes == nil {
+func (d *DriveHandle) rangeBytes(rangeID uint64) (low, high int64) {
+	if d.PrefixBytes == nil {
 		return 0, 0
 	}
-	return l.drive.PrefixBytes(rangePrefix(rangeID))
+	return d.PrefixBytes(rangePrefix(rangeID))
 }

@@ -123,6 +123,9 @@ type Config struct {
 	// follower that needs older entries gets a snapshot, unless they were retained during its absence.
 	// The default is 4096.
 	KeepEntries uint64
+	// MaxMissedBytes, if positive, limits the entries that a replica retains for an absent member, in
+	// addition to the limits in absence.go. Tests set it.
+	MaxMissedBytes int64
 	// ChunkBytes is the approximate size of a snapshot chunk. The receiver writes each chunk in one
 	// transaction, or in several if it does not fit. The default is 512 KiB.
 	ChunkBytes int

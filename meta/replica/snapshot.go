@@ -126,7 +126,7 @@ func (l *loop) streamRange(ctx context.Context, r *replica, header SnapshotHeade
 		return fmt.Errorf("replica: group %d has no state on this drive", r.group)
 	}
 	original := header.Message
-	size, _ := l.rangeBytes(st.rangeID)
+	size, _ := l.drive.rangeBytes(st.rangeID)
 	header.Message = &pb.Message{
 		Type: pb.MsgSnap.Enum(), To: original.To, From: original.From, Term: original.Term,
 		Snapshot: newSnapshot(st.applied, st.config), RejectHint: new(uint64(size)),

@@ -101,7 +101,7 @@ func (l *loop) checkStorage() {
 		}
 		limit := l.logSizeLimit()
 		l.trim.overLimit = size > limit
-		logIsLarge := l.full.Load() || size > limit/2 || l.entryCount() > l.entryLimit()/2
+		logIsLarge := l.full.Load() || size > limit/2 || l.entryCount() > l.trim.entryLimit()/2
 		for r, bytes := range states {
 			if !r.stopped {
 				l.trackAbsences(r, bytes, logIsLarge)
@@ -124,7 +124,7 @@ func (l *loop) checkStorage() {
 func (l *loop) logSizeLimit() int64 {
 	rows, bytes := l.snapshotProgress()
 	limit := catchUpLogFactor * l.cfg.LogBytes
-	if l.full.Load() || l.entryCount() > l.entryLimit()+rows {
+	if l.full.Load() || l.entryCount() > l.trim.entryLimit()+rows {
 		return limit
 	}
 	return max(limit, l.drive.CatchUpLogBytes) + bytes*int64(len(l.replicas))
@@ -139,8 +139,8 @@ func (l *loop) entryCount() (entries int64) {
 }
 
 // entryLimit returns the limit of entryCount while no snapshot is being copied.
-func (l *loop) entryLimit() int64 {
-	return maxCatchUpEntries + min(l.trim.stateBytes/stateBytesPerEntry, maxExtraEntries)
+func (t *truncationState) entryLimit() int64 {
+	return maxCatchUpEntries + min(t.stateBytes/stateBytesPerEntry, maxExtraEntries)
 }
 
 // compactReplicas discards entries that this drive no longer needs and that followers are unlikely
