@@ -12,6 +12,15 @@
 //
 // The data is kept in --dir unless --empty is set. An interrupted run resumes where it stopped, and
 // objects that already exist are not written again.
+//
+// With --cluster, scale instead runs a whole cluster in this process, with the smallest objects that
+// have shards, and with tiny segments. It calls the object engine directly, and reports the CPU
+// time, allocations and file system calls of all nodes together. It fails if the cost of a request
+// or scrub step grows by more than 1.5 times. The data is deleted afterward. These two commands
+// reach 300,000 segments on a drive, and 3.2 million shards on 360 drives:
+//
+//	go run ./scripts/scale --dir /data/scale --cluster 5x1 --objects 30000,300000
+//	go run ./scripts/scale --dir /data/scale --cluster 6x60 --objects 20000,200000
 package main
 
 import (
@@ -34,14 +43,22 @@ func main() {
 	writers := flag.Int("writers", 512, "number of concurrent writers")
 	skip := flag.String("skip", "", "comma-separated steps to skip: "+strings.Join(stepNames(), ","))
 	empty := flag.Bool("empty", false, "at the end, measure how long it takes to delete everything")
+	cluster := flag.String("cluster", "", "measure an in-process cluster of NODESxDRIVES instead of --server")
+	port := flag.Int("port", 25000, "first port of the cluster, which uses two per node")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
 	levels, err := parseObjectCounts(*objects)
-	if err == nil && (*binary == "" || *dir == "" || *size < 0 || *writers < 1) {
-		err = errors.New("invalid flags: need --server, --dir, --size >= 0 and --writers >= 1")
-	}
-	if err == nil {
+	switch {
+	case err != nil:
+	case *dir == "" || (*binary == "") == (*cluster == "") || *size < 0 || *writers < 1:
+		err = errors.New("invalid flags: need --dir, either --server or --cluster, --size >= 0 and --writers >= 1")
+	case *cluster != "":
+		var s shape
+		if s, err = parseShape(*cluster); err == nil {
+			err = runCluster(ctx, *dir, s, *port, levels)
+		}
+	default:
 		err = run(ctx, &filler{binary: *binary, dir: *dir, size: *size, writers: *writers}, levels, strings.Split(*skip, ","), *empty)
 	}
 	if err != nil {
@@ -62,6 +79,15 @@ func parseObjectCounts(list string) (counts []int, err error) {
 	}
 	slices.Sort(counts)
 	return counts, nil
+}
+
+// parseShape parses the --cluster flag. A cluster needs three nodes to accept writes while one is
+// stopped.
+func parseShape(text string) (s shape, err error) {
+	if _, err := fmt.Sscanf(text, "%dx%d", &s.nodes, &s.drives); err != nil || s.nodes < 3 || s.drives < 1 {
+		return s, fmt.Errorf("invalid --cluster %s: must be NODESxDRIVES with at least 3 nodes, such as 6x60", text)
+	}
+	return s, nil
 }
 
 func run(ctx context.Context, f *filler, objectCounts []int, skip []string, measureDeletion bool) error {

@@ -55,6 +55,7 @@ func stepNames() (names []string) {
 type result struct {
 	name, unit string
 	value      float64
+	bounded    bool // whether the value may grow by at most maxGrowth
 }
 
 type benchmark struct {
@@ -86,7 +87,7 @@ func (b *benchmark) runSteps(ctx context.Context, steps []step) error {
 }
 
 func (b *benchmark) recordResult(name, unit string, value float64) {
-	b.results = append(b.results, result{name, unit, value})
+	b.results = append(b.results, result{name: name, unit: unit, value: value})
 }
 
 // waitIdle waits until the server has finished any background work caused by its startup or by the

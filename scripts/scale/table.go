@@ -1,27 +1,34 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 	"text/tabwriter"
 )
 
+// maxGrowth is the factor by which the cost of a request or step may grow from the smallest store to
+// the largest.
+const maxGrowth = 1.5
+
 // table holds the results, with one column per object count.
 type table struct {
 	columns []string
 	rows    []string // in insertion order
 	values  map[string][]string
+	bounded map[string][]float64 // the values of the rows to which maxGrowth applies
 }
 
 func (t *table) addColumn(objects int, stats fillStats, results []result) {
 	if stats.objects > 0 {
 		results = append([]result{
-			{"fill", "objects per second", float64(stats.objects) / stats.took.Seconds()}, {"fill", "µs of CPU per object", float64(stats.cpu.Microseconds()) / float64(stats.objects)},
+			{name: "fill", unit: "objects per second", value: float64(stats.objects) / stats.took.Seconds()},
+			{name: "fill", unit: "µs of CPU per object", value: float64(stats.cpu.Microseconds()) / float64(stats.objects)},
 		}, results...)
 	}
 	if t.values == nil {
-		t.values = map[string][]string{}
+		t.values, t.bounded = map[string][]string{}, map[string][]float64{}
 	}
 	for _, r := range results {
 		name := r.name + ", " + r.unit
@@ -33,8 +40,22 @@ func (t *table) addColumn(objects int, stats fillStats, results []result) {
 			cells = append(cells, "")
 		}
 		t.values[name] = append(cells, formatValue(r.value))
+		if r.bounded {
+			t.bounded[name] = append(t.bounded[name], r.value)
+		}
 	}
 	t.columns = append(t.columns, fmt.Sprint(objects))
+}
+
+// checkGrowth returns an error that lists the bounded rows whose last value is more than maxGrowth
+// times their first.
+func (t *table) checkGrowth() (err error) {
+	for _, name := range t.rows {
+		if v := t.bounded[name]; len(v) > 0 && v[len(v)-1] > maxGrowth*v[0] {
+			err = errors.Join(err, fmt.Errorf("%s: grew from %s to %s, more than %g times", name, formatValue(v[0]), formatValue(v[len(v)-1]), maxGrowth))
+		}
+	}
+	return err
 }
 
 // formatValue formats v with about three significant digits, without rounding the integer part.
