@@ -101,24 +101,21 @@ type queuedEffects struct {
 	effects  *commandEffects
 }
 
-// localStandbys returns the sharedEffects of the other local drives that hold a standby of r's
-// group, or a voter on a fallback drive.
-func (l *loop) localStandbys(r *replica) (found []*sharedEffects) {
+// selectRecipients selects the other local drives that hold a standby of r's group, or a voter on a
+// fallback drive. It must be called on l, the loop of r.
+func (s *sharedEffects) selectRecipients(l *loop, r *replica) {
+	var found []*sharedEffects
 	for raftID, drive := range r.config.members {
 		if other := l.host.driveLoop(drive); other != nil && other != l && (r.config.isStandby(raftID) || l.isFallback(drive)) {
 			found = append(found, &other.apply.shared)
 		}
 	}
-	return found
-}
-
-func (s *sharedEffects) setRecipients(group uint32, recipients []*sharedEffects) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.recipients == nil {
 		s.recipients = map[uint32][]*sharedEffects{}
 	}
-	s.recipients[group] = recipients
+	s.recipients[r.group] = found
 }
 
 // publish passes the effects of an applied command to the recipients. data is the encoded command.
@@ -194,7 +191,7 @@ type standbyProgress struct {
 // clears the known leader after a timeout, because Raft does so only for members that can campaign.
 func (l *loop) trackStandbys(r *replica) {
 	if l.tick%standbyWriteTicks == 0 {
-		l.apply.shared.setRecipients(r.group, l.localStandbys(r))
+		l.apply.shared.selectRecipients(l, r)
 	}
 	if l.tick%backlogWarningTicks == 0 && r.config.isStandby(r.id) && r.hard.commit > r.raftApplied+maxApplyBacklog {
 		l.cfg.Logger.Warn("a standby replica stores changes faster than its disk can apply them",
