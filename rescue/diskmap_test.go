@@ -1,7 +1,9 @@
 package rescue
 
 import (
+	"context"
 	"errors"
+	"io"
 	"io/fs"
 	"maps"
 	"math/rand/v2"
@@ -9,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/zeebo/xxh3"
 )
@@ -53,5 +56,17 @@ func TestFolderRejectsVersionsAfterIndexError(t *testing.T) {
 	}
 	if err := f.Close(); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("Close returned %v", err)
+	}
+}
+
+// newTestItem returns an Item whose content is text.
+func newTestItem(key, version string, newest bool, text string) *Item {
+	return &Item{
+		Entry:    &Entry{State: Recovered, Bucket: "b", Key: key, Version: version, Newest: newest, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)},
+		NumParts: 1,
+		Read: func(_ context.Context, w Sink, _, _ int) error {
+			_, err := io.WriteString(w, text)
+			return err
+		},
 	}
 }

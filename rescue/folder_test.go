@@ -3,26 +3,11 @@
 package rescue
 
 import (
-	"context"
-	"io"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 )
-
-// newTestItem returns an Item whose content is text.
-func newTestItem(key, version string, newest bool, text string) *Item {
-	return &Item{
-		Entry:    &Entry{State: Recovered, Bucket: "b", Key: key, Version: version, Newest: newest, Size: uint64(len(text)), Modified: time.Unix(1e9, 0)},
-		NumParts: 1,
-		Read: func(_ context.Context, w Sink, _, _ int) error {
-			_, err := io.WriteString(w, text)
-			return err
-		},
-	}
-}
 
 // Every key, however unusual, must be saved inside the target directory and must not collide with
 // another key.

@@ -75,8 +75,8 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
 	cmdline.DurationVar(f, &s.base.ReclaimAfter, "reclaim-after", time.Minute,
 		"minimum time that deleted data stays on the drives; data that is still being read stays longer")
-	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", 0,
-		"interval between scrubs, which read and verify every shard; 0 disables them (default: 7d, or 30d with hard disks of more than 5 TB)")
+	cmdline.DurationVar(f, &s.base.ScrubInterval, "scrub-interval", 7*24*time.Hour,
+		"interval between scrubs, which read and verify every shard; 0 disables them; if it is not set, clusters with hard disks of more than 5 TB use 30d")
 	s.scrubFlag = f.Lookup("scrub-interval")
 	cmdline.BoolVar(f, &s.metadataBackup, "metadata-backup", true, "back up the metadata to the data drives once a day; use the same value on all nodes")
 	s.lifecycle.bind(f)
@@ -173,7 +173,9 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	if s.base.DrainTimeout <= 0 {
 		errs.Add(errors.New("--drain-timeout must be positive"))
 	}
-	if s.base.ScrubInterval == 0 && s.scrubFlag != nil && s.scrubFlag.Changed {
+	if s.scrubFlag != nil && !s.scrubFlag.Changed {
+		cfg.ScrubInterval = 0 // the server chooses
+	} else if s.base.ScrubInterval == 0 {
 		cfg.ScrubInterval = -1
 	}
 	cfg.LifecycleInterval, cfg.LifecycleDay, err = s.lifecycle.intervals()
