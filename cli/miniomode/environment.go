@@ -17,11 +17,16 @@ import (
 // maxFileSize is the maximum size, in bytes, of a file that a variable names.
 const maxFileSize = 1 << 20
 
+// envFileVariable names a file with further variables.
+const envFileVariable = "MINIO_CONFIG_ENV_FILE"
+
 // An environment holds the variables that are not empty, and records which of them were read.
 type environment struct {
 	values map[string]string
 	used   map[string]bool
 	errs   cmdline.ErrorList
+	// lacksFile reports whether the user has named a missing file in envFileVariable.
+	lacksFile bool
 }
 
 // newEnvironment parses environ, which has the format of os.Environ. As in MinIO, the file in
@@ -32,11 +37,12 @@ func newEnvironment(environ []string) *environment {
 		name, value, _ := strings.Cut(v, "=")
 		e.put(name, value)
 	}
-	const fileVariable = "MINIO_CONFIG_ENV_FILE"
-	text, _ := e.readFile(fileVariable)
+	text, found := e.readFile(envFileVariable)
+	path := e.values[envFileVariable]
+	e.lacksFile = !found && path != "" && path != "config.env" // the default in MinIO's image
 	for n, line := range strings.Split(text, "\n") {
 		if name, value, err := secret.ParseAssignment(line); err != nil {
-			e.errs.Add(fmt.Errorf("%s, line %d: %w", fileVariable, n+1, err))
+			e.errs.Add(fmt.Errorf("%s, line %d: %w", envFileVariable, n+1, err))
 		} else if strings.HasPrefix(name, "MINIO_") {
 			e.put(name, value)
 		}

@@ -33,25 +33,31 @@ func (v targetVariables) accept(options ...string) {
 
 // applyTargets translates the notification and audit targets.
 //
-// A notification target that cannot be translated is omitted with a warning. No event is lost
+// A notification target that cannot be translated is skipped with a warning. No event is lost
 // silently, because rules that refer to a missing target are rejected. For an audit target it is an
 // error, because nothing else would reveal the missing entries.
 func (t *translation) applyTargets() {
 	for _, kind := range []string{targets.Webhook, targets.Kafka, targets.NATS, targets.AMQP, targets.Redis, "mqtt", "mysql", "postgres", "elasticsearch", "nsq"} {
-		for _, v := range t.enabledTargets("MINIO_NOTIFY_" + strings.ToUpper(kind)) {
+		for _, v := range t.findTargets("MINIO_NOTIFY_" + strings.ToUpper(kind)) {
 			id := "_" // MinIO's ID for variables without a suffix
 			if v.suffix != "" {
 				id = v.suffix[1:]
 			}
-			if target, err := v.parse(notification.QualifiedName(id, kind), kind); err != nil {
-				t.warnf("%s is ignored, and the target is not created: %v", v.name("ENABLE"), err)
+			name := notification.QualifiedName(id, kind)
+			if !v.enabled("ENABLE") {
+				t.warnf("%s is off, but a target from an earlier start still receives events; run %q", v.name("ENABLE"), "holdfast admin target remove "+name)
+			} else if target, err := v.parse(name, kind); err != nil {
+				t.warnf("%s is ignored, so the target is neither created nor updated: %v", v.name("ENABLE"), err)
 			} else {
 				t.Targets = append(t.Targets, target)
 			}
 		}
 	}
 	for _, kind := range []string{targets.Webhook, targets.Kafka} {
-		for _, v := range t.enabledTargets("MINIO_AUDIT_" + strings.ToUpper(kind)) {
+		for _, v := range t.findTargets("MINIO_AUDIT_" + strings.ToUpper(kind)) {
+			if !v.enabled("ENABLE") {
+				continue
+			}
 			if err := v.addAuditTarget(kind); err != nil {
 				t.errs.Add(fmt.Errorf("%s: cannot forward the audit log: %w", v.name("ENABLE"), err))
 			}
@@ -59,10 +65,11 @@ func (t *translation) applyTargets() {
 	}
 }
 
-func (t *translation) enabledTargets(prefix string) (all []targetVariables) {
+// findTargets returns the targets that have an ENABLE variable with the given prefix.
+func (t *translation) findTargets(prefix string) (all []targetVariables) {
 	for _, name := range t.withPrefix(prefix + "_ENABLE") {
 		v := targetVariables{t, prefix, strings.TrimPrefix(name, prefix+"_ENABLE")}
-		if (v.suffix == "" || v.suffix[0] == '_') && v.enabled("ENABLE") {
+		if v.suffix == "" || v.suffix[0] == '_' {
 			all = append(all, v)
 		}
 	}

@@ -41,7 +41,6 @@ func TestTargetVariablesAreTranslated(t *testing.T) {
 	for variables, want := range map[string]string{
 		"@WEBHOOK_ENABLE=on @WEBHOOK_ENDPOINT=http://h/in?a=b @WEBHOOK_AUTH_TOKEN=token @WEBHOOK_QUEUE_DIR=/q":   "_-webhook http://h/in?a=b token",
 		"@WEBHOOK_ENABLE_a_b=true @WEBHOOK_ENDPOINT_a_b=https://u:p%40@h @WEBHOOK_CLIENT_CERT_a_b=c.pem":         "a_b-webhook https://h u p@ c.pem",
-		"@WEBHOOK_ENABLE=off @WEBHOOK_ENDPOINT=http://h":                                                         "MINIO_NOTIFY_WEBHOOK_ENDPOINT=http://h",
 		kafka + "@WEBHOOK_ENABLE_A=on @WEBHOOK_ENDPOINT_A=http://h":                                              "A-webhook http://h A-kafka kafka://a:1,b:2 topic",
 		kafka + "@KAFKA_TLS_A=on @KAFKA_SASL_A=on @KAFKA_SASL_USERNAME_A=u @KAFKA_SASL_PASSWORD_A=p":             "A-kafka kafkas://a:1,b:2 topic u p",
 		"@NATS_ENABLE=on @NATS_ADDRESS=h:4222 @NATS_SUBJECT=s @NATS_TOKEN=token":                                 "_-nats nats://h:4222 s token core",
@@ -57,8 +56,9 @@ func TestTargetVariablesAreTranslated(t *testing.T) {
 }
 
 func TestUnusableTargetsAreReported(t *testing.T) {
-	const omitted = "is ignored, and the target is not created: "
+	const omitted = "is ignored, so the target is neither created nor updated: "
 	for variables, want := range map[string]string{
+		"@WEBHOOK_ENABLE_A=off @WEBHOOK_ENDPOINT_A=http://h": `still receives events; run "holdfast admin target remove A-webhook" MINIO_NOTIFY_WEBHOOK_ENDPOINT_A=`,
 		"@MQTT_ENABLE_A=on": "MINIO_NOTIFY_MQTT_ENABLE_A " + omitted + "the supported kinds",
 		"@WEBHOOK_ENABLE=on @WEBHOOK_ENDPOINT=http://u:secret@h:port":                                   omitted + "MINIO_NOTIFY_WEBHOOK_ENDPOINT is missing or",
 		"@WEBHOOK_ENABLE_a.b=on @WEBHOOK_ENDPOINT_a.b=http://h?secret":                                  omitted + "A target name must",

@@ -49,6 +49,9 @@ type translation struct {
 // and the command's arguments. The error joins all problems that were found.
 func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (Result, error) {
 	t := &translation{environment: newEnvironment(environ), flags: flags}
+	if t.lacksFile {
+		t.warnf("%s names a file that does not exist, so its settings are not applied", envFileVariable)
+	}
 	root, err := t.root()
 	t.Root = root
 	t.errs.Add(err)
