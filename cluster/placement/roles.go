@@ -26,7 +26,8 @@ type RoleRequest struct {
 // standbys. It returns fewer than requested if too few drives are healthy.
 //
 // Voters are placed on metadata drives, unless the failure of one node or zone could then cause a
-// loss of quorum. The remaining voters are placed on data drives.
+// loss of quorum. The remaining voters are placed on data drives. New standbys prefer nodes with a
+// voter, because they can then copy its writes instead of reading their hard disks.
 func Roles(req RoleRequest) (voters, standbys []id.Drive) {
 	unhealthy := func(c Candidate) bool { return !c.Healthy }
 	metadata, data := slices.DeleteFunc(slices.Clone(req.Metadata), unhealthy), slices.DeleteFunc(slices.Clone(req.Data), unhealthy)
@@ -37,14 +38,14 @@ func Roles(req RoleRequest) (voters, standbys []id.Drive) {
 			chosen = append(chosen, c)
 		}
 	}
-	chosen = req.fill(chosen, slices.Concat(metadata, data), req.Voters, limits)
+	chosen = req.fill(chosen, slices.Concat(metadata, data), req.Voters, limits, nil)
 	var copies []Candidate
 	for _, c := range chosen {
 		if voters = append(voters, c.ID); indexOfDrive(data, c.ID) >= 0 {
 			copies = append(copies, c)
 		}
 	}
-	for _, c := range req.fill(copies, data, req.DataCopies, newDomainLimits(data, req.DataCopies))[len(copies):] {
+	for _, c := range req.fill(copies, data, req.DataCopies, newDomainLimits(data, req.DataCopies), chosen)[len(copies):] {
 		standbys = append(standbys, c.ID)
 	}
 	return voters, standbys
@@ -93,8 +94,8 @@ func countNeighbors(chosen []Candidate, c *Candidate) (inZone, onNode int) {
 }
 
 // fill appends the highest-ranked drives to chosen until chosen has n elements or no drives remain.
-// It returns the extended slice.
-func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLimits) []Candidate {
+// It returns the extended slice. Among equal drives, it prefers those on the nodes of near.
+func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLimits, near []Candidate) []Candidate {
 	for len(chosen) < n {
 		var best *Candidate
 		var bestRank []int
@@ -103,7 +104,8 @@ func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLim
 			if indexOfDrive(chosen, c.ID) >= 0 {
 				continue
 			}
-			rank := req.rank(chosen, c, limits)
+			_, neighbors := countNeighbors(near, c)
+			rank := append(req.rank(chosen, c, limits), -min(1, neighbors))
 			if best == nil || cmp.Or(slices.Compare(rank, bestRank), cmp.Compare(groupScore(req.Group, c.ID), groupScore(req.Group, best.ID))) < 0 {
 				best, bestRank = c, rank
 			}

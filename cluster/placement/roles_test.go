@@ -96,3 +96,16 @@ func TestRolesLoadMetadataDrivesEvenly(t *testing.T) {
 		}
 	}
 }
+
+func TestNewStandbysShareNodesWithVoters(t *testing.T) {
+	req := roleRequest([]int{1, 1, 1, 1, 1, 1, 1, 1}, "")
+	req.Voters, req.DataCopies = 5, 5
+	for req.Group = range uint32(17) {
+		voters, standbys := Roles(req)
+		for _, v := range voters {
+			if !slices.ContainsFunc(standbys, func(d id.Drive) bool { return d[0] == v[0] }) {
+				t.Errorf("group %d has a voter but no standby on node %d", req.Group, v[0])
+			}
+		}
+	}
+}
