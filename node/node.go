@@ -137,6 +137,9 @@ type Status struct {
 	ReadErrors int64
 }
 
+// AvailableBytes returns the space that new shards can use. It is negative if the reserve is in use.
+func (s *Status) AvailableBytes() int64 { return s.FreeBytes + s.ReclaimableBytes - s.ReserveBytes }
+
 // ResumeBytes returns the free space at which a full drive with the given reserve accepts shards again.
 // It is a quarter more than the reserve.
 func ResumeBytes(reserve int64) int64 { return reserve + reserve/4 }

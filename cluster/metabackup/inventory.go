@@ -170,7 +170,7 @@ func (inv *inventory) chooseDrives(group uint32, excluded []id.Drive) []id.Drive
 		d := &inv.view.Drives[i]
 		r := inv.reports[d.Node]
 		// The drive enforces this limit. Checking it here avoids attempts that are bound to fail.
-		fits := d.Status.FreeBytes-inv.newest(group).Size >= 2*d.Status.ReserveBytes
+		fits := d.Status.AvailableBytes()-inv.newest(group).Size >= d.Status.ReserveBytes
 		usable[d.ID] = r != nil && !r.Off && fits && !slices.Contains(excluded, d.ID)
 	}
 	candidates := slices.DeleteFunc(slices.Clone(inv.candidates), func(c placement.Candidate) bool { return !usable[c.ID] })

@@ -248,6 +248,18 @@ func TestFewerCopiesDoNotDisplaceGeneration(t *testing.T) {
 	})
 }
 
+func TestBackupsUseReclaimableSpace(t *testing.T) {
+	withCluster(t, func(c *testCluster) {
+		for i := range c.view.Drives {
+			st := &c.view.Drives[i].Status
+			st.FreeBytes, st.ReserveBytes, st.ReclaimableBytes = 1<<20, 1<<20, 1<<30
+		}
+		if s := c.after(startDelay); s.Copies != maxCopies {
+			c.Errorf("status: %+v", s)
+		}
+	})
+}
+
 func TestEmptiedGroupDoesNotDisplaceLastGoodBackup(t *testing.T) {
 	withCluster(t, func(c *testCluster) {
 		c.after(startDelay)

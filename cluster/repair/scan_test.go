@@ -154,7 +154,7 @@ func TestNodeIsNotRebuiltUntilItsShardsFit(t *testing.T) {
 		for _, d := range w.drives {
 			w.layout.updateDrive(d.Status().ID, func(v *cluster.DriveView) {
 				v.Status = d.Status()
-				v.Status.FreeBytes = shardmove.Margin(&v.Status) + room
+				v.Status.FreeBytes, v.Status.ReclaimableBytes = shardmove.Margin(&v.Status), room
 			})
 		}
 	}

@@ -27,7 +27,7 @@ func Margin(st *node.Status) int64 {
 func (s *DriveSet) plannerDrive(d *cluster.DriveView, st *node.Status) planner.Drive {
 	p := planner.Drive{
 		ID: d.ID, Node: d.Node, Zone: d.Zone, Weight: float64(d.CapacityBytes),
-		Online: s.Alive(d.ID) && !st.Out, Free: st.FreeBytes - st.ReserveBytes, Margin: Margin(st),
+		Online: s.Alive(d.ID) && !st.Out, Free: st.AvailableBytes(), Margin: Margin(st),
 	}
 	if st.ReadOnly || d.Status.ReadOnly {
 		p.Free = min(0, p.Free)
@@ -119,7 +119,7 @@ func (s *DriveSet) RebuildShortfall(usage SchemeUsage) int64 {
 		if !s.AcceptsShards(c.ID) {
 			continue
 		}
-		n := max(0, min(perDrive, float64(st.FreeBytes-st.ReserveBytes-Margin(st))-taken[key]))
+		n := max(0, min(perDrive, float64(st.AvailableBytes()-Margin(st))-taken[key]))
 		if room += n; key.id != 0 {
 			taken[key] += n
 		}

@@ -12,6 +12,7 @@ func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) e
 	}
 	defer d.endOp()
 	if newBytes > 0 {
+		d.KeepFree(3*d.space.reserve + newBytes) // stay ahead of the next calls
 		if err := d.checkSpareSpace(newBytes); err != nil {
 			return err
 		}

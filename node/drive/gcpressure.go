@@ -23,6 +23,11 @@ const (
 	eagerLivePercent = 90
 	// urgentLivePercent is the live limit while writes depend on the collector.
 	urgentLivePercent = index.MaxLivePercent
+	// requestedLivePercent is the live limit while less is free than KeepFree asked for. It is the
+	// highest limit at which the collector yields to clients.
+	requestedLivePercent = urgentLivePercent - 1
+	// keepFreePeriod is how long a call of KeepFree has an effect.
+	keepFreePeriod = 10 * time.Minute
 	// maxCollectorWait is how long a write waits for the collector. A hard disk collects about ten
 	// segments in that time.
 	maxCollectorWait = 10 * time.Second
@@ -39,6 +44,20 @@ func liveLimit(spare, urgentBelow, total int64) int64 {
 		return relaxedLivePercent
 	}
 	return relaxedLivePercent + (eagerLivePercent-relaxedLivePercent)*(relaxedFrom-spare)/(relaxedFrom-urgentBelow)
+}
+
+// KeepFree makes the collector free reclaimable space until n bytes are free, for the next
+// keepFreePeriod. It is for writers other than shards, and does not wait.
+func (d *Drive) KeepFree(n int64) {
+	s, now := &d.space, time.Now()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if n >= s.wantedFree || now.After(s.wantedUntil) {
+		s.wantedFree, s.wantedUntil = n, now.Add(keepFreePeriod)
+	}
+	if s.last.Free-s.written < n {
+		d.gc.wake()
+	}
 }
 
 // maxDeletionPercent returns the percentage of the log that deletion records may occupy. It is half

@@ -121,6 +121,66 @@ func TestFullDriveAcceptsShardsAfterScatteredDeletions(t *testing.T) {
 	})
 }
 
+func TestOtherFilesGetReclaimableSpace(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		d := openSizedDrive(t, 12<<20)
+		var kept []node.Spec
+		var gone []node.Shard
+		for i := range 2000 {
+			s := testSpec(i, 65536, 4000)
+			if put(t, d, s, content(s, 1)); i%3 == 0 {
+				gone = append(gone, s.Shard)
+			} else {
+				kept = append(kept, s)
+			}
+		}
+		check(t, d.Delete(t.Context(), gone))
+		st := settledStatus(t, d)
+		write := func() error {
+			return d.UseDirectory(st.AvailableBytes()-st.ReserveBytes-st.ReclaimableBytes/2, func(vfs.FS, string) error { return nil })
+		}
+		if err := write(); !kind.Is(err, kind.Full) {
+			t.Fatalf("the first attempt returned %v, want a lack of space", err)
+		}
+		settledStatus(t, d)
+		check(t, write())
+		wantShards(t, d, kept)
+	})
+}
+
+func TestCollectorLeavesRoomToStayOnline(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(vfstest.MemoryDir(t))
+		space := useFakeSpaceFS(t, &cfg)
+		cfg.SegmentBytes = 128 << 10
+		d := open(t, cfg)
+		defer closeDrive(t, d)
+		var gone []node.Shard
+		for i := range 200 {
+			s := testSpec(i, 65536, 4000)
+			if put(t, d, s, content(s, 1)); i%4 == 0 {
+				gone = append(gone, s.Shard)
+			}
+		}
+		check(t, d.Delete(t.Context(), gone))
+		reclaimableAt := func(free int64) int64 {
+			space.free.Store(free)
+			d.space.invalidate()
+			d.gc.wake()
+			return settledStatus(t, d).ReclaimableBytes
+		}
+		before, offlineAt := reclaimableAt(1<<39), cfg.ReserveBytes/minFreeDivisor
+		if got := reclaimableAt(offlineAt + cfg.SegmentBytes); got != before || before == 0 {
+			t.Errorf("%d of %d reclaimable bytes are left, although the copies have no room", got, before)
+		}
+		if got := reclaimableAt(offlineAt + 2*cfg.SegmentBytes); got >= before {
+			t.Errorf("%d of %d reclaimable bytes are left, although the copies have room", got, before)
+		}
+	})
+}
+
 func TestNewSegmentDoesNotMakeDriveReadOnly(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {

@@ -55,6 +55,8 @@ type spaceTracker struct {
 	written        int64 // bytes written since refreshedAt
 	pending        int64 // bytes allocated to shards but not yet written; an upload may take hours
 	full           bool  // see readOnly
+	wantedFree     int64 // see Drive.KeepFree
+	wantedUntil    time.Time
 	failed         error
 	refreshDone    chan struct{} // closed when the running statfs returns; nil if none is running
 	refreshStarted time.Time     // when the running statfs started
@@ -248,7 +250,11 @@ func (s *spaceTracker) liveLimit() int64 {
 }
 
 func (s *spaceTracker) liveLimitLocked() int64 {
-	return liveLimit(s.writableLocked(false)-s.pending, s.resumeThreshold()-s.reserve, s.last.Total)
+	limit := liveLimit(s.writableLocked(false)-s.pending, s.resumeThreshold()-s.reserve, s.last.Total)
+	if s.last.Free-s.written < s.wantedFree && time.Now().Before(s.wantedUntil) {
+		return max(limit, requestedLivePercent)
+	}
+	return limit
 }
 
 // ReadOnly reports whether only reserved space is left. If so, the drive's other users, such as
