@@ -18,6 +18,7 @@ import (
 	"holdfast/internal/health"
 	"holdfast/internal/pki"
 	"holdfast/internal/plaintext"
+	"holdfast/internal/quantity"
 	"holdfast/internal/release"
 	"holdfast/internal/secret"
 	"holdfast/internal/sysinfo"
@@ -37,7 +38,7 @@ func (s *server) condition() operations.Condition {
 	if shown, err := s.certificate.getCertificate(&tls.ClientHelloInfo{}); err == nil && shown.Leaf != nil {
 		c.Problems = append(c.Problems, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
-	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), passwordProblems(s.cfg.Root))
+	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), s.core.storage.snapshotProblems(), passwordProblems(s.cfg.Root))
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }
@@ -96,6 +97,20 @@ func (s *storage) outOfSpaceDrives() (offline []operations.UnopenedDrive) {
 		}
 	}
 	return offline
+}
+
+// snapshotProblems returns a problem for each drive that has no room for a metadata replica.
+func (s *storage) snapshotProblems() (l health.List) {
+	s.mu.Lock()
+	drives := slices.Clone(s.drives)
+	s.mu.Unlock()
+	for _, d := range drives {
+		if n := s.host.SnapshotShortfall(d.ID()); n > 0 {
+			l.Add(health.MetadataCopyBlocked, health.Subject{Drive: d.ID().String()}, "If this persists, delete objects or add drives",
+				"drive %s needs %s more free space to receive a metadata replica", d.Status().Path, quantity.FormatBytes(n))
+		}
+	}
+	return l
 }
 
 // corruptDrives returns the drives whose metadata is corrupt and waiting to be repaired. It

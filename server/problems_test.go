@@ -8,8 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"go.etcd.io/raft/v3/raftpb"
+
 	"holdfast/internal/health"
+	"holdfast/internal/kind"
 	"holdfast/internal/secret"
+	"holdfast/meta/replica"
 )
 
 // Only the node with the wrong clock reports the problem.
@@ -82,5 +86,19 @@ func TestRootDigestIdentifiesCredentialsWithinCluster(t *testing.T) {
 		if got == want {
 			t.Errorf("the digest does not depend on the %s", what)
 		}
+	}
+}
+
+func TestDriveWithoutRoomForReplicaIsReported(t *testing.T) {
+	s, _ := openSingleDriveStorage(t)
+	if l := s.snapshotProblems(); len(l) > 0 {
+		t.Fatalf("an empty drive has the problems %v", l)
+	}
+	header := replica.SnapshotHeader{Group: 1, To: s.drives[0].ID(), Message: &raftpb.Message{RejectHint: new(uint64(1 << 54))}}
+	if err := s.host.ReceiveSnapshot(t.Context(), header, func() ([]byte, error) { return []byte{0}, nil }); !kind.Is(err, kind.Full) {
+		t.Fatalf("a snapshot of 16 PiB returned %v", err)
+	}
+	if l := s.snapshotProblems(); !l.Has(health.MetadataCopyBlocked, "") {
+		t.Errorf("problems: %v", l)
 	}
 }

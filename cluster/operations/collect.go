@@ -81,6 +81,7 @@ func (o *Operator) findDataProblems(cs *clusterState, reports []nodeReport, s *S
 func (o *Operator) findOtherProblems(cs *clusterState, reports []nodeReport, s *Status) (l health.List) {
 	cs.addSpaceProblem(&l, s.Capacity)
 	cs.addRebuildProblem(&l)
+	cs.addBacklogProblems(&l)
 	for i := range cs.View.Drives {
 		cs.addDriveWarnings(&l, &cs.View.Drives[i])
 	}

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/health"
+	"holdfast/internal/id"
 	"holdfast/meta/replica"
 )
 
@@ -88,6 +89,30 @@ func (cs *clusterState) addMetadataCopyProblem(l *health.List, s *MetadataStatus
 	if len(short) > 0 {
 		l.Add(health.MetadataCopiesMissing, wholeCluster(), "If this persists, check for offline, full or overloaded drives",
 			"%d of %d metadata groups have fewer than %d current copies on data drives", len(short), len(cs.groups), s.WantedCopies)
+	}
+}
+
+// maxStandbyBacklog is the number of stored but unapplied changes at which a drive is reported. A hard
+// disk applies that many overwrites in about 40 minutes if its tables are not cached.
+const maxStandbyBacklog = 100_000
+
+// addBacklogProblems adds a problem for each drive whose standbys store changes faster than they
+// apply them. Their lag does not show this, because the changes are safe.
+func (cs *clusterState) addBacklogProblems(l *health.List) {
+	backlog := map[id.Drive]uint64{}
+	for i := range cs.groups {
+		for _, r := range cs.groups[i].Replicas {
+			if r.HasState() && slices.Contains(r.Standbys, r.Drive) && r.Last > r.Applied {
+				backlog[r.Drive] += r.Last - r.Applied
+			}
+		}
+	}
+	for i := range cs.View.Drives {
+		if d := &cs.View.Drives[i]; backlog[d.ID] > maxStandbyBacklog {
+			subject, where := cs.describeDrive(d)
+			l.Add(health.MetadataBacklog, subject, "If the number keeps growing, check the disk, or lower the rate of overwrites and deletions",
+				"the standbys on %s have stored %d changes that they have not applied yet", where, backlog[d.ID])
+		}
 	}
 }
 

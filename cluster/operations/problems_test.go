@@ -102,6 +102,10 @@ func faultsByCode() map[health.Code]fault {
 			onDrives(1, func(d *cluster.DriveView) { d.Metadata = true })(v)
 			v.status[1].Members = []replica.MemberStatus{{RaftID: 1, Drive: driveID(0, 0), Voter: true, Active: true}}
 		},
+		health.MetadataBacklog: func(v *rpcCluster) {
+			standby := driveID(1, 1)
+			v.status[1].Replicas = []replica.ReplicaStatus{{Drive: standby, RaftID: 9, Standbys: []id.Drive{standby}, Applied: 1, Last: maxStandbyBacklog + 2}}
+		},
 		health.DataUnavailable:    func(v *rpcCluster) { v.kill(driveID(0, 0), driveID(1, 0), driveID(2, 0)) },
 		health.WritesFailing:      onDrives(5, full),
 		health.SpaceLow:           onDrives(3, func(d *cluster.DriveView) { d.Status.FreeBytes = 0 }),
@@ -173,7 +177,7 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 	// Packages server and targets find these problems, and have tests that raise them. Here they only pass through.
 	for _, code := range []health.Code{
 		health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed, health.PasswordWeak,
-		health.TargetFailing, health.ReplicationDenied, health.ReplicationRefused,
+		health.TargetFailing, health.ReplicationDenied, health.ReplicationRefused, health.MetadataCopyBlocked,
 	} {
 		var found health.List
 		found.Add(code, health.Subject{}, "", "found")

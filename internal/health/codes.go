@@ -42,6 +42,8 @@ const (
 	GroupDegraded         Code = "group-degraded"
 	MetadataCorrupt       Code = "metadata-corrupt"
 	MetadataCopiesMissing Code = "metadata-copies-missing"
+	MetadataBacklog       Code = "metadata-backlog"
+	MetadataCopyBlocked   Code = "metadata-copy-blocked"
 	DataUnavailable       Code = "data-unavailable"
 	WritesFailing         Code = "writes-failing"
 	SpaceLow              Code = "space-low"
@@ -106,7 +108,7 @@ func (c Code) causes() []Code {
 	case DriveLost, RebuildBlocked:
 		return []Code{NodeUnreachable}
 	case QuorumLost, GroupLeaderless, DataUnavailable, GroupDegraded, MetadataCopiesMissing:
-		return append(outage, NodeUnresponsive, DriveLost, MetadataCorrupt)
+		return append(outage, NodeUnresponsive, DriveLost, MetadataCorrupt, MetadataCopyBlocked)
 	case WritesFailing, SpaceLow, ShardsUnplaceable, ReencodeBlocked:
 		return append(outage, DriveFull, DriveLost)
 	case RedundancyReduced:

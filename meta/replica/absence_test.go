@@ -87,10 +87,11 @@ func TestRetentionForAbsentMemberIsBounded(t *testing.T) {
 
 func TestSnapshotWaitsForSpace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var free atomic.Int64
+		var free, wanted atomic.Int64
 		free.Store(30 << 10)
 		s := newAbsenceSim(t, 20<<10, 0, func(s *sim) {
 			s.drives[4].Space = func() (int64, int64) { return free.Load(), 16 << 10 }
+			s.drives[4].KeepFree = func(n int64) { wanted.Store(n) }
 		})
 		s.putWithPauses()
 		s.start(4)
@@ -98,8 +99,15 @@ func TestSnapshotWaitsForSpace(t *testing.T) {
 		if attempts, chunks := s.snapshots.Load(), s.snapshotChunks.Load(); attempts == 0 || attempts > 10 || chunks != attempts {
 			t.Errorf("%d attempts in a minute read %d chunks; want a few that end at the first chunk", attempts, chunks)
 		}
+		short := s.host(4).SnapshotShortfall(s.drives[4].ID)
+		if short == 0 || wanted.Load() < free.Load()+short {
+			t.Errorf("the drive lacks %d bytes, and was asked to keep %d free", short, wanted.Load())
+		}
 		free.Store(34 << 10)
-		time.Sleep(time.Minute)
+		time.Sleep(2 * time.Minute)
+		if short := s.host(4).SnapshotShortfall(s.drives[4].ID); short != 0 {
+			t.Errorf("the drive still lacks %d bytes", short)
+		}
 		s.waitEqual(1)
 		s.close()
 	})

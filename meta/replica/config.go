@@ -43,6 +43,8 @@ type DriveHandle struct {
 	IsFull func() bool
 	// Space, if set, returns the free bytes of the drive, and how many of them are reserved.
 	Space func() (free, reserve int64)
+	// KeepFree, if set, asks the drive to reclaim space until n bytes are free. It must not block.
+	KeepFree func(n int64)
 	// PrefixBytes, if set, returns bounds of the disk space that the KV uses for the keys with a prefix.
 	// Without it, no entries are retained for absent members.
 	PrefixBytes func(prefix []byte) (low, high int64)

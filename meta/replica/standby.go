@@ -34,10 +34,6 @@ const (
 	// maxSharedEffectsBytes limits the effects that wait for one standby. It allows for about 3,500
 	// overwrites. effectsOverhead approximates the memory of a result and of the bookkeeping.
 	maxSharedEffectsBytes, effectsOverhead = 8 << 20, 1 << 10
-	// maxApplyBacklog is the number of stored but unapplied entries above which a standby logs a
-	// warning, once every backlogWarningTicks. A hard disk applies that many overwrites in about 40
-	// minutes if its tables are not cached.
-	maxApplyBacklog, backlogWarningTicks = 100_000, uint64(time.Hour / tickInterval)
 )
 
 // isStandby reports whether raftID is a standby.
@@ -187,15 +183,11 @@ type standbyProgress struct {
 }
 
 // trackStandbys is called on every tick, and selects the recipients of r's effects. If r is the
-// leader, it updates the lag of the standbys. If r is a standby, it warns of an apply backlog, and
-// clears the known leader after a timeout, because Raft does so only for members that can campaign.
+// leader, it updates the lag of the standbys. If r is a standby, it clears the known leader after a
+// timeout, because Raft does so only for members that can campaign.
 func (l *loop) trackStandbys(r *replica) {
 	if l.tick%standbyWriteTicks == 0 {
 		l.apply.shared.selectRecipients(l, r)
-	}
-	if l.tick%backlogWarningTicks == 0 && r.config.isStandby(r.id) && r.hard.commit > r.raftApplied+maxApplyBacklog {
-		l.cfg.Logger.Warn("a standby replica stores changes faster than its disk can apply them",
-			"group", r.group, "drive", l.drive.ID, "unapplied", r.hard.commit-r.raftApplied)
 	}
 	if r.config.isStandby(r.id) && r.lead != raft.None && !l.hasActiveLeader(r) {
 		_ = r.node.ForgetLeader() // fails only with lease-based reads

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/quantity"
 )
@@ -120,7 +121,11 @@ func (c *spaceClaim) update(written, remaining int64) error {
 	if written+remaining <= maxSmallSnapshot*unit {
 		all, kept = remaining, keptForSmallSnapshot // it need not wait for the large snapshots
 	}
+	if c.l.drive.KeepFree != nil {
+		c.l.drive.KeepFree(all + reserve)
+	}
 	if room := free - kept*unit; all > room {
+		c.l.shortfall.Store(&shortfall{bytes: all - room, at: time.Now()})
 		return kind.New(kind.Full, "replica: drive %s has room for %s, but incoming metadata needs %s more; free space or add drives",
 			c.l.drive.ID, quantity.FormatBytes(max(0, room)), quantity.FormatBytes(all))
 	}
@@ -128,3 +133,20 @@ func (c *spaceClaim) update(written, remaining int64) error {
 }
 
 func (c *spaceClaim) release() { c.l.incomingBytes.Add(-c.remaining) }
+
+// shortfall records how much space a drive lacked when it last rejected a snapshot.
+type shortfall struct {
+	bytes int64
+	at    time.Time
+}
+
+// SnapshotShortfall returns how many more free bytes a local drive needs for the snapshots that it is
+// being sent. It returns 0 unless the drive has rejected one within the last three retry intervals.
+func (h *Host) SnapshotShortfall(drive id.Drive) int64 {
+	if l := h.driveLoop(drive); l != nil {
+		if s := l.shortfall.Load(); s != nil && time.Since(s.at) < 3*time.Duration(noSpaceRetryTicks)*tickInterval {
+			return s.bytes
+		}
+	}
+	return 0
+}

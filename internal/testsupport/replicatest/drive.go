@@ -16,7 +16,8 @@ type Drive struct {
 	Disk *Disk
 	// CatchUpLogBytes is copied to the replica.DriveHandle that Handle returns.
 	CatchUpLogBytes int64
-	// Space and PrefixBytes are copied to it too.
+	// Space, KeepFree and PrefixBytes are copied to it too.
+	KeepFree    func(n int64)
 	Space       func() (free, reserve int64)
 	PrefixBytes func(prefix []byte) (low, high int64)
 
@@ -35,7 +36,7 @@ func NewDrive(n int) *Drive {
 func (d *Drive) Handle() replica.DriveHandle {
 	return replica.DriveHandle{
 		ID: d.ID, KV: d.KV, OpenLog: d.Disk.Open, ResetLog: d.Disk.Reset, Fail: d.fail, Failed: d.Failed, CatchUpLogBytes: d.CatchUpLogBytes,
-		SaveSummary: d.saveSummary, ResumeLog: d.Disk.Resume, Space: d.Space, PrefixBytes: d.PrefixBytes,
+		SaveSummary: d.saveSummary, ResumeLog: d.Disk.Resume, Space: d.Space, KeepFree: d.KeepFree, PrefixBytes: d.PrefixBytes,
 	}
 }
 
