@@ -366,7 +366,7 @@ func (b *clusterBenchmark) measureStart(ctx context.Context) error {
 }
 
 // measureReturn measures the start of a node that has missed a round of writes of inline objects,
-// until redundancy is full again.
+// until redundancy is full again. The cost includes the other nodes' idle work during that time.
 func (b *clusterBenchmark) measureReturn(ctx context.Context) error {
 	if err := b.nodes[0].shutDown(); err != nil {
 		return err
@@ -374,7 +374,10 @@ func (b *clusterBenchmark) measureReturn(ctx context.Context) error {
 	if err := forEachParallel(ctx, clients, b.requests, func(n int) error { return b.put(ctx, extraKey(n), 1) }); err != nil {
 		return err
 	}
-	c, err := b.measure(1, func() error { return b.start(ctx) })
+	// Subtract nothing, because the idle rate was measured with all nodes running, and may still
+	// include the cleanup after the requests.
+	whole := clusterBenchmark{cluster: b.cluster}
+	c, err := whole.measure(1, func() error { return b.start(ctx) })
 	b.recordCost("return of a node", false, c)
 	return err
 }
