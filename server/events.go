@@ -26,15 +26,16 @@ func (s *server) newEventDelivery(
 	checkAuthor := func(ctx context.Context, b *object.BucketInfo, i *object.Info, destination string) error {
 		return s.api.Load().CheckReplication(ctx, accessStore, b, i, destination) // s.api is set before run is called
 	}
+	level := func() release.Level { return s.directory.View().Level }
 	eventTargets, err = targets.New(targets.Config{
 		Metadata: c.meta, Outboxes: engine, Versions: engine, Buckets: engine, Accounts: accessStore, Secret: s.cfg.root,
 		CanDecrypt: newDecryptCheck(accessStore, names), CheckAuthor: checkAuthor, Region: s.cfg.Region, Logger: s.cfg.Logger,
-		Level: func() release.Level { return s.directory.View().Level },
+		Level: level,
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	r, err := outbox.New(outbox.Config{Metadata: c.meta, Groups: c.storage.host, Receiver: eventTargets, Logger: s.cfg.Logger})
+	r, err := outbox.New(outbox.Config{Metadata: c.meta, Groups: c.storage.host, Receiver: eventTargets, Level: level, Logger: s.cfg.Logger})
 	if err != nil {
 		return nil, nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	"holdfast/internal/wait"
@@ -48,20 +49,20 @@ func (g *group) buildAck() (ack *metapb.AckEvents, boxes []*outboxState, more bo
 	ack = &metapb.AckEvents{}
 	left := uint64(maxAcked)
 	for _, b := range g.boxes {
-		limit := b.ackLimit()
-		n := limit - min(limit, b.acked)
+		limit, retain := b.ackLimit(g.maxRetained())
+		retained := uint64(len(b.retained)) // they count toward the size of the command
 		switch {
-		case n == 0:
+		case limit <= b.acked && countBefore(b.retained, limit) == len(retain): // nothing to remove
 			continue
-		case left == 0 || len(boxes) == maxAckedBoxes:
+		case left <= retained || len(boxes) == maxAckedBoxes:
 			more = true
 			continue
 		}
-		n = min(n, left)
-		left -= n
-		ack.Acked = append(ack.Acked, &metapb.Acked{Bucket: b.bucket[:], Target: b.target, Next: b.acked + n})
+		next := min(limit, b.acked+left-retained)
+		left -= retained + next - min(next, b.acked)
+		ack.Acked = append(ack.Acked, &metapb.Acked{Bucket: b.bucket[:], Target: b.target, Next: next, Retain: retain[:countBefore(retain, next)]})
 		boxes = append(boxes, b)
-		more = more || b.acked+n < limit
+		more = more || next < limit
 	}
 	for target, n := range g.targetUpdates {
 		ack.States = append(ack.States, &metapb.TargetState{Target: target, SuccessMs: n.successMs, ErrorMs: n.errorMs, Error: n.reason})
@@ -79,14 +80,22 @@ func (g *group) markAcked(ack *metapb.AckEvents, boxes []*outboxState) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for i, b := range boxes {
-		g.advanceAcked(b, ack.Acked[i].Next)
-		if b.acked == b.next && b.backlog() == 0 && !b.queued && !b.backingOff {
+		acked := ack.Acked[i]
+		g.advanceAcked(b, acked.Next)
+		b.retained = slices.Concat(acked.Retain, b.retained[countBefore(b.retained, acked.Next):])
+		if b.acked == b.next && len(b.retained) == 0 && b.backlog() == 0 && !b.queued && !b.backingOff {
 			delete(g.boxes, b.outboxKey)
 		}
 	}
 }
 
-// advanceAcked records that an outbox no longer stores the events before the given position. g.mu
+// countBefore returns the number of sorted positions that are less than limit.
+func countBefore(positions []uint64, limit uint64) int {
+	n, _ := slices.BinarySearch(positions, limit)
+	return n
+}
+
+// advanceAcked records that an outbox stores only retained events before the given position. g.mu
 // must be held.
 func (g *group) advanceAcked(box *outboxState, position uint64) {
 	if position > box.acked {

@@ -3,9 +3,12 @@ package outbox
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"time"
 
+	"holdfast/internal/release"
+	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
 
@@ -58,19 +61,37 @@ func (s *outboxState) splitPage(page []*metapb.Event) (direct, deferred []*metap
 	return direct, deferred
 }
 
-// ackLimit returns the position of the first event that must stay in the outbox. It ignores events
-// that the outbox has already dropped, because waiting for them would cause further drops.
-func (s *outboxState) ackLimit() uint64 {
-	limit := s.next
+// ackLimit returns the position up to which the outbox can be acknowledged, and the positions of the
+// at most maxRetained undelivered events before it. It ignores events that the outbox has already
+// dropped, because waiting for them would cause further drops.
+func (s *outboxState) ackLimit(maxRetained int) (limit uint64, retain []uint64) {
 	for _, l := range s.lanes {
 		for _, e := range l.events {
-			if e.Position >= s.acked && s.tail-e.Position <= MaxEventsPerOutbox {
-				limit = min(limit, e.Position)
-				break
+			if _, retained := slices.BinarySearch(s.retained, e.Position); retained || e.Position >= s.acked {
+				retain = append(retain, e.Position)
 			}
 		}
 	}
-	return limit
+	slices.Sort(retain)
+	if len(retain) > maxRetained {
+		return retain[maxRetained], retain[:maxRetained]
+	}
+	return s.next, retain
+}
+
+// maxRetained returns the number of events that an acknowledgment may retain in an outbox.
+func (g *group) maxRetained() int {
+	if g.runner.cfg.Level() < release.RetainedEvents {
+		return 0
+	}
+	return fsm.MaxRetainedEvents
+}
+
+// isBlockedByLane reports whether a lane prevents the acknowledgment of later events. g.mu must be
+// held.
+func (g *group) isBlockedByLane(box *outboxState) bool {
+	limit, _ := box.ackLimit(g.maxRetained())
+	return limit < box.next
 }
 
 // detectDroppedLaneEvents reads the stored start of each outbox in which a lane prevents an
@@ -81,7 +102,7 @@ func (g *group) detectDroppedLaneEvents(ctx context.Context) {
 	var blocked []*outboxState
 	g.mu.Lock()
 	for _, b := range g.boxes {
-		if b.tail > b.checkedTail && b.ackLimit() < b.next {
+		if b.tail > b.checkedTail && g.isBlockedByLane(b) {
 			blocked = append(blocked, b)
 		}
 	}
@@ -96,7 +117,10 @@ func (g *group) detectDroppedLaneEvents(ctx context.Context) {
 		g.mu.Lock()
 		for _, stored := range a.Outboxes {
 			b.checkedTail = stored.Next
-			g.advanceAcked(b, min(stored.First, b.next))
+			if stored.First >= b.acked {
+				g.advanceAcked(b, stored.First)
+				b.retained = stored.Retained
+			}
 		}
 		g.mu.Unlock()
 	}

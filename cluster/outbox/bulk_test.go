@@ -5,7 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/proto/metapb"
+	"holdfast/internal/release"
+	"holdfast/meta/fsm"
 )
 
 // otherKey shares its group and bucket, and therefore its outbox, with key 0.
@@ -77,17 +78,73 @@ func TestLanesHoldLimitedEvents(t *testing.T) {
 	})
 }
 
-// An outbox that has dropped the event of a running transfer must not stay full because of it.
-func TestDroppedBulkEventReleasesOutbox(t *testing.T) {
-	box := &outboxState{next: MaxEventsPerOutbox + 1, tail: MaxEventsPerOutbox + 1}
-	box.lanes = map[string]*lane{"k": {events: []*metapb.Event{{Position: 1}}}}
-	if got := box.ackLimit(); got != 1 {
-		t.Errorf("a full outbox is acknowledged up to %d, want 1", got)
+// storedEvents returns the number of events that the outboxes hold, and the number that they dropped.
+func (c *testCluster) storedEvents() (stored, dropped uint64) {
+	all, _ := c.outboxes()
+	for _, box := range all {
+		stored, dropped = stored+box.Len(), dropped+box.Dropped
 	}
-	box.tail++
-	if got := box.ackLimit(); got != box.next {
-		t.Errorf("after the drop, the outbox is acknowledged up to %d, want %d", got, box.next)
-	}
+	return stored, dropped
+}
+
+// Delivered events must not fill the outbox, which would pause the bucket's scan and cause an overflow.
+func TestDeliveredEventsLeaveOutboxBeforeLargeObject(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const capacity = 1000
+		w := startBulkTransfer(t, 2)
+		w.put(0, capacity)
+		for round := range 6 {
+			for range capacity / 2 {
+				w.put(otherKey, capacity)
+			}
+			time.Sleep(time.Minute)
+			if stored, dropped := w.storedEvents(); stored != 2 || dropped != 0 {
+				t.Errorf("round %d: the outbox holds %d events and has dropped %d, want 2 and 0", round, stored, dropped)
+			}
+			if c := w.nodes[round%2].runner.Stats()["hook"]; c.Backlog != 2 {
+				t.Errorf("round %d: %+v", round, c)
+			}
+			w.stop(round % 2)
+			w.start(round % 2)
+			w.setLeader(1 - round%2)
+		}
+		// The last leader has not learned the protocol level yet, but must not remove retained events.
+		w.level.Store(uint32(release.RetainedEvents - 1))
+		w.put(otherKey, capacity)
+		time.Sleep(time.Minute)
+		if stored, _ := w.storedEvents(); stored != 3 {
+			t.Errorf("the outbox holds %d events, want 3", stored)
+		}
+		time.Sleep(2 * time.Hour)
+		w.checkAllDelivered()
+		if all, _ := w.outboxes(); len(all) > 0 || w.arrived["key6 1"] != 1 {
+			t.Errorf("%v is left, and an acknowledged event arrived %d times", all, w.arrived["key6 1"])
+		}
+		w.stop(0)
+		w.stop(1)
+	})
+}
+
+func TestRetainedEventsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := startBulkTransfer(t, 2)
+		for range fsm.MaxRetainedEvents + 9 {
+			w.put(otherKey, MaxEventsPerOutbox)
+			w.put(0, MaxEventsPerOutbox)
+		}
+		time.Sleep(time.Minute)
+		if all, _ := w.outboxes(); len(all) != 1 || len(all[0].Retained) != fsm.MaxRetainedEvents || all[0].Next-all[0].First != 19 {
+			t.Errorf("want the maximum of retained events and 19 more, got %v", all)
+		}
+		w.stop(0)
+		w.setLeader(1)
+		time.Sleep(2 * time.Hour)
+		w.checkAllDelivered()
+		if all, _ := w.outboxes(); len(all) > 0 {
+			t.Errorf("%v is left", all)
+		}
+		w.stop(1)
+	})
 }
 
 func TestBulkEventForRemovedTargetCountsAsDropped(t *testing.T) {
@@ -105,11 +162,13 @@ func TestBulkEventForRemovedTargetCountsAsDropped(t *testing.T) {
 	})
 }
 
-// An outbox has less capacity than MaxEventsPerOutbox if its group has many outboxes.
-func TestDroppedBulkEventReleasesSmallOutbox(t *testing.T) {
+// Below the level for retained events, a large object can make its outbox overflow. The outbox must not
+// stay full after it has dropped the event of the running transfer.
+func TestDroppedBulkEventReleasesOutbox(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const capacity, events = 100, 600
 		w := startBulkTransfer(t, 1)
+		w.level.Store(uint32(release.RetainedEvents - 1))
 		defer w.stop(0)
 		time.Sleep(time.Second / 2) // write between acknowledgments, so that their order is fixed
 		for n := 1; n <= events; n++ {

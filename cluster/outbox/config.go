@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 )
 
@@ -50,6 +51,8 @@ type Config struct {
 	Metadata Metadata
 	Groups   Groups
 	Receiver Receiver
+	// Level returns the cluster's active protocol level.
+	Level func() release.Level
 	// AckInterval is the time between acknowledgments in a group (default 1 s). After a crash, the
 	// events of the last interval are delivered again.
 	AckInterval time.Duration
@@ -61,7 +64,7 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
-	if err := kind.Require("outbox", c, "Metadata", "Groups", "Receiver"); err != nil {
+	if err := kind.Require("outbox", c, "Metadata", "Groups", "Receiver", "Level"); err != nil {
 		return err
 	}
 	c.AckInterval = cmp.Or(c.AckInterval, time.Second)

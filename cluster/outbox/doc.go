@@ -16,7 +16,9 @@
 //     sequencer field to detect duplicates.
 //  3. An unreachable target delays only its own workers, and never blocks a write.
 //  4. The replication of a large object delays only later events for its key, as long as the lanes
-//     have capacity. The events after it stay in the outbox until it is delivered or dropped.
+//     have capacity. Acknowledgments retain the events in lanes, up to fsm.MaxRetainedEvents per
+//     outbox, and remove the delivered events after them. Beyond that number, and below protocol
+//     level release.RetainedEvents, delivered events stay until the lanes before them have advanced.
 //
 // The outboxes are the only persistent state, and a new leader resumes by reading them. In normal
 // operation no reads are needed, because the replica passes each applied event to

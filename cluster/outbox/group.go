@@ -84,10 +84,10 @@ func (g *group) loadOutboxes(ctx context.Context) error {
 	for _, o := range all {
 		name := outboxKey{target: o.Target}
 		copy(name.bucket[:], o.Bucket)
-		if o.First == o.Next || g.boxes[name] != nil {
+		if o.Len() == 0 || g.boxes[name] != nil {
 			continue
 		}
-		b := &outboxState{outboxKey: name, next: o.First, acked: o.First, tail: o.Next, oldestMs: o.OldestMs, dropped: o.Dropped}
+		b := &outboxState{outboxKey: name, next: o.Oldest(), acked: o.First, retained: o.Retained, tail: o.Next, oldestMs: o.OldestMs, dropped: o.Dropped}
 		g.boxes[name] = b
 		g.enqueue(b)
 	}
@@ -100,7 +100,7 @@ func (g *group) expireDropCounts(ctx context.Context, outboxes []*metapb.Outbox)
 	ack := &metapb.AckEvents{}
 	before := g.runner.cfg.Now().Add(-dropCountRetention).UnixMilli()
 	for _, o := range outboxes {
-		if o.First == o.Next && o.DroppedMs < before && len(ack.Acked) < maxAckedBoxes {
+		if o.Len() == 0 && o.DroppedMs < before && len(ack.Acked) < maxAckedBoxes {
 			ack.Acked = append(ack.Acked, &metapb.Acked{Bucket: o.Bucket, Target: o.Target, Forget: true})
 		}
 	}

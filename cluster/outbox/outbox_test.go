@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/release"
 	"holdfast/internal/testsupport/metatest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/wait"
@@ -42,6 +44,36 @@ type testCluster struct {
 	gone        map[string]string // targets that were removed
 	bulk        bool              // put writes large objects
 	bulkTime    time.Duration     // how long the delivery of a large object takes
+
+	level     atomic.Uint32 // the protocol level that the nodes see
+	delayAcks bool          // some acknowledgments time out, and are applied later
+	ackCount  int           // acknowledgments proposed
+}
+
+// Apply implements Metadata.
+func (c *testCluster) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
+	if cmd.GetAckEvents() == nil {
+		return c.groups.Apply(ctx, group, cmd)
+	}
+	for _, a := range cmd.GetAckEvents().Acked {
+		if len(a.Retain) > 0 && cmd.Needs < uint32(release.RetainedEvents) {
+			c.t.Errorf("a command retains events, but needs only level %d", cmd.Needs)
+		}
+	}
+	c.mu.Lock()
+	c.ackCount++
+	delay := time.Duration(c.ackCount%7) * 500 * time.Millisecond
+	late := c.delayAcks && c.ackCount%3 == 0
+	c.mu.Unlock()
+	if !late {
+		return c.groups.Apply(ctx, group, cmd)
+	}
+	time.AfterFunc(delay, func() {
+		if _, err := c.groups.Apply(c.t.Context(), group, cmd); err != nil {
+			c.t.Error(err)
+		}
+	})
+	return nil, context.DeadlineExceeded
 }
 
 // testNode runs a Runner and implements its Groups and Receiver.
@@ -105,6 +137,7 @@ func (n *testNode) Deliver(ctx context.Context, target string, events []*metapb.
 func newTestCluster(t *testing.T, nodes int) *testCluster {
 	w := &testCluster{groups: metatest.New(groupCount), t: t, term: 1, sequence: map[string]int{}, arrived: map[string]int{}, sent: map[string]int{}, gone: map[string]string{}, targets: []string{"hook"}}
 	w.fails = func() error { return nil }
+	w.level.Store(uint32(release.RetainedEvents))
 	w.OnEvents(func(group uint32, events []fsm.EventRecord) {
 		w.mu.Lock()
 		leader := w.nodes[w.leader]
@@ -122,7 +155,7 @@ func (c *testCluster) start(i int) {
 	n := c.nodes[i]
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(c.t.Context())
-	r, err := New(Config{Metadata: c, Groups: n, Receiver: n})
+	r, err := New(Config{Metadata: c, Groups: n, Receiver: n, Level: func() release.Level { return release.Level(c.level.Load()) }})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -209,10 +242,11 @@ func (c *testCluster) checkAllDelivered() {
 }
 
 // TestDeliverySurvivesRandomFailures checks completeness and ordering while the target fails,
-// leadership changes and nodes restart. Every other seed includes large objects.
+// leadership changes and nodes restart. Every other seed includes large objects. The later seeds
+// also have late acknowledgments, and leaders with an outdated protocol level.
 func TestDeliverySurvivesRandomFailures(t *testing.T) {
 	slowtest.Integration(t)
-	for seed := range uint64(8) {
+	for seed := range uint64(16) {
 		synctest.Test(t, func(t *testing.T) {
 			random, chance := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 			w := newTestCluster(t, 3)
@@ -223,6 +257,7 @@ func TestDeliverySurvivesRandomFailures(t *testing.T) {
 				}
 				return nil
 			}
+			w.delayAcks = seed >= 8
 			w.mu.Unlock()
 			w.bulkTime = 300 * time.Millisecond
 			for range 3000 {
@@ -231,6 +266,9 @@ func TestDeliverySurvivesRandomFailures(t *testing.T) {
 				switch random.IntN(150) {
 				case 0:
 					w.setLeader(random.IntN(3))
+					if seed >= 12 {
+						w.level.Store(uint32(release.RetainedEvents) - random.Uint32N(2))
+					}
 				case 1:
 					i := random.IntN(3)
 					w.stop(i)

@@ -15,7 +15,8 @@ type outboxKey struct {
 type outboxState struct {
 	outboxKey
 	next     uint64          // position of the next event to deliver or defer, or 0 if it must be read from the group
-	acked    uint64          // all earlier positions are acknowledged or dropped
+	acked    uint64          // all earlier positions are acknowledged, dropped or retained
+	retained []uint64        // positions before acked that the outbox may still store, ascending
 	tail     uint64          // position after the newest known event
 	buffered []*metapb.Event // consecutive events starting at next; the rest are only in the group's tables
 	oldestMs int64           // time of the event at next in Unix milliseconds, or 0 if unknown
@@ -35,7 +36,7 @@ type outboxState struct {
 func (s *outboxState) addEvent(e *metapb.Event, canBuffer bool) (delta int) {
 	if fsm.IsFirstEvent(e) { // the outbox was empty, so no earlier event is pending
 		delta = -s.clearBuffer()
-		s.next, s.acked = e.Position, e.Position
+		s.next, s.acked, s.retained = e.Position, e.Position, nil
 	}
 	if s.next == s.tail || fsm.IsFirstEvent(e) {
 		s.oldestMs = e.TimeMs
@@ -83,7 +84,8 @@ func (s *outboxState) backlog() uint64 {
 	if s.next == 0 {
 		return 0
 	}
-	return s.tail - min(s.tail, s.next) + uint64(s.deferred)
+	retained := len(s.retained) - countBefore(s.retained, s.next)
+	return s.tail - min(s.tail, max(s.next, s.acked)) + uint64(retained+s.deferred)
 }
 
 // oldestUndeliveredMs returns the time of the oldest undelivered event, or 0 if it is unknown.

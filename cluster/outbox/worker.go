@@ -3,8 +3,10 @@ package outbox
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
@@ -128,7 +130,7 @@ func (g *group) deliverPage(box *outboxState) (delivered int, more bool, err err
 	g.buffered -= box.advanceTo(end)
 	if delivered > 0 {
 		box.rejections = 0
-		if g.unacked += delivered; g.unacked >= maxAcked/2 && len(box.lanes) == 0 {
+		if g.unacked += delivered; g.unacked >= maxAcked/2 && !g.isBlockedByLane(box) {
 			g.requestAck()
 		}
 	}
@@ -166,14 +168,17 @@ func (g *group) nextPage(box *outboxState) ([]*metapb.Event, error) {
 	}
 	o := a.Outboxes[0]
 	g.recordOverflow(box, o, a.Events)
+	if box.next == 0 {
+		box.acked, box.retained = o.First, o.Retained
+	}
 	if len(a.Events) == 0 { // delivered by an earlier leader, or dropped
 		g.buffered -= box.advanceTo(max(o.Next, tail))
+		if box.acked == 0 { // the outbox no longer exists
+			box.acked = box.next
+		}
 		return nil, nil
 	}
 	box.tail, box.oldestMs = max(box.tail, o.Next), a.Events[0].TimeMs
-	if box.next == 0 {
-		box.acked = o.First
-	}
 	if first := a.Events[0].Position; first > box.next {
 		g.buffered -= box.advanceTo(first)
 	}
@@ -201,7 +206,8 @@ func (g *group) recordOverflow(box *outboxState, stored *metapb.Outbox, remainin
 func (g *group) dropEvents(box *outboxState, page []*metapb.Event) error {
 	end := page[len(page)-1].Position + 1
 	g.mu.Lock()
-	start := min(page[0].Position, box.ackLimit(), box.acked+maxAcked) // one command removes a limited number of events
+	undelivered, _ := box.ackLimit(0)
+	start := min(page[0].Position, undelivered, box.acked+maxAcked) // one command removes a limited number of events
 	g.mu.Unlock()
 	ack := &metapb.AckEvents{Acked: []*metapb.Acked{
 		{Bucket: box.bucket[:], Target: box.target, Next: start}, // earlier events were delivered
@@ -221,6 +227,10 @@ func (g *group) dropEvents(box *outboxState, page []*metapb.Event) error {
 }
 
 func (g *group) commitAck(ctx context.Context, ack *metapb.AckEvents) error {
-	_, err := g.runner.cfg.Metadata.Apply(ctx, g.number, &metapb.Command{NowMs: g.runner.cfg.Now().UnixMilli(), Op: &metapb.Command_AckEvents{AckEvents: ack}})
+	cmd := &metapb.Command{NowMs: g.runner.cfg.Now().UnixMilli(), Op: &metapb.Command_AckEvents{AckEvents: ack}}
+	if slices.ContainsFunc(ack.Acked, func(a *metapb.Acked) bool { return len(a.Retain) > 0 }) {
+		cmd.Needs = uint32(release.RetainedEvents)
+	}
+	_, err := g.runner.cfg.Metadata.Apply(ctx, g.number, cmd)
 	return err
 }

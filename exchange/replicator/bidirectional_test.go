@@ -18,7 +18,7 @@ func (s *site) waitForEmptyOutbox(t *testing.T) {
 		waiting := uint64(0)
 		for _, box := range status.Outboxes {
 			if box.Target == "other" {
-				waiting += box.Next - box.First
+				waiting += box.Len()
 			}
 		}
 		if waiting == 0 {

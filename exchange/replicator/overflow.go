@@ -51,7 +51,7 @@ func (s *Scan) queueState(outboxes []*metapb.Outbox, listed time.Time) queueStat
 		if box.BucketName != s.Bucket || !slices.Contains(s.Targets, box.Target) {
 			continue
 		}
-		q.events += box.Next - box.First
+		q.events += box.Len()
 		q.dropCount += box.Dropped
 		if t := time.UnixMilli(box.OldestMs).UTC(); box.OldestMs > 0 && t.Before(q.oldest) {
 			q.oldest = t

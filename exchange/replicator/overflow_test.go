@@ -24,7 +24,7 @@ func (s *site) overflow(t *testing.T) {
 		a, err := s.Meta.Query(t.Context(), group, &metapb.Query{Op: &metapb.Query_ListOutboxes{ListOutboxes: &metapb.ListOutboxes{}}})
 		must(t, err)
 		for _, box := range a.Outboxes {
-			for n := box.Next - box.First; box.Target == "other" && n > 0; n-- { // each command shrinks the outbox by one event
+			for n := box.Len(); box.Target == "other" && n > 0; n-- { // each command shrinks the outbox by one event
 				post := &metapb.PostEvents{Target: "other", Events: []*metapb.Event{filler}, Keep: 1}
 				_, err := s.Meta.Apply(t.Context(), group, &metapb.Command{NowMs: time.Now().UnixMilli(), Bucket: box.Bucket, Op: &metapb.Command_PostEvents{PostEvents: post}})
 				must(t, err)

@@ -134,3 +134,21 @@ func TestChangedDropCountStartsOneRecovery(t *testing.T) {
 		}
 	}
 }
+
+// The outbox retains the event of a large object, and has removed many later events.
+func TestScanContinuesPastRetainedEvent(t *testing.T) {
+	s := &fakeStore{}
+	s.addVersions("key", 1)
+	scanner := s.startScan(t)
+	s.outboxes = func() []*metapb.Outbox {
+		return []*metapb.Outbox{{BucketName: "bucket", Target: "dr", Retained: []uint64{1}, First: 2 * maxQueuedEvents, Next: 2 * maxQueuedEvents, OldestMs: 1}}
+	}
+	for range 3 {
+		if err := scanner.runRound(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if len(s.posted) != 1 || len(scanner.Lags()) == 0 {
+		t.Errorf("the scan enqueued %d versions, and reports the lags %v; want one of each", len(s.posted), scanner.Lags())
+	}
+}

@@ -28,6 +28,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/exchange/replicator"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/release"
 	"holdfast/internal/testsupport/jobstest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
@@ -138,7 +139,8 @@ func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 		s.ssecPeer = replicator.NewPeer(s.Engine, s.Meta, "other", store, replicator.Permissions{CheckAuthor: s.checkAuthor, SSEC: true}, log)
 		s.scanner, err = replicator.NewScanner(replicator.ScannerConfig{Store: s.Engine, Metadata: s.Meta, Targets: fakeTargets{s}, PollInterval: 10 * time.Millisecond, StartDelay: time.Millisecond})
 		must(t, err)
-		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, AckInterval: 10 * time.Millisecond, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
+		runner, err := outbox.New(outbox.Config{Logger: log, Metadata: s.Meta, Groups: s, Receiver: s, Level: func() release.Level { return release.RetainedEvents },
+			AckInterval: 10 * time.Millisecond, MinBackoff: 10 * time.Millisecond, MaxBackoff: 50 * time.Millisecond})
 		must(t, err)
 		ctx, cancel := context.WithCancel(context.Background())
 		s.Meta.OnEvents(runner.NotifyApplied)

@@ -253,7 +253,7 @@ func (s *Scanner) reportProgress(ctx context.Context, scans []Scan, outboxes []*
 		done, total = done+scan.Enqueued, total+max(scan.Total, scan.Enqueued+1) // the bucket may have grown
 		for _, box := range outboxes {
 			if box.BucketName == scan.Bucket && slices.Contains(scan.Targets, box.Target) {
-				delivered += box.First
+				delivered += box.Next - box.Len()
 			}
 		}
 	}

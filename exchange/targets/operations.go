@@ -244,7 +244,7 @@ func (s *Status) aggregate(states []*metapb.TargetState, outboxes []*metapb.Outb
 		if at < 0 {
 			at, s.Buckets = len(s.Buckets), append(s.Buckets, Backlog{Bucket: b.BucketName})
 		}
-		events := b.Next - b.First
+		events := b.Len()
 		s.Buckets[at].Events += events
 		s.Buckets[at].Dropped += b.Dropped
 		s.Backlog += events

@@ -136,6 +136,9 @@ const (
 	// MinIOIdentities is the level at which users, groups and policies can have names that IAM does not
 	// allow, groups can be disabled, and the built-in policies with MinIO's implied permissions exist.
 	MinIOIdentities Level = 5
+	// RetainedEvents is the level at which an acknowledgment can remove delivered events from an outbox
+	// while older events stay in it.
+	RetainedEvents Level = 5
 )
 
 // The range of levels that this program supports.

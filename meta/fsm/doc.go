@@ -119,6 +119,10 @@
 // outbox are consecutive and never reused. When an outbox is full, its oldest events are dropped
 // and counted. An outbox outlives its bucket, so that the final deletion events are delivered.
 //
+// An acknowledgment removes the events before a position, except for up to MaxRetainedEvents that it
+// lists. The outbox record lists these retained events, which keep their positions. An acknowledgment
+// never restores an event, so it is safe to apply it late or twice.
+//
 // # Retried commands
 //
 // A command with an unknown outcome may be proposed again. PutVersion, PutPart, CompleteUpload,

@@ -17,13 +17,17 @@ import (
 // object also writes the event, so both are committed atomically. The group's leader delivers the
 // events and acknowledges them.
 
+// MaxRetainedEvents is the maximum number of events that an acknowledgment can retain in one outbox.
+// Their positions are part of the outbox record, which every new event rewrites.
+const MaxRetainedEvents = 256
+
 const (
 	maxSubscribers  = 8         // targets per command
 	maxEventSource  = 2 << 10   // bytes in an EventSource
 	maxRuleLen      = 1 << 10   // bytes in a rule ID of 255 characters
 	maxPostedEvents = 1000      // events per PostEvents
 	maxPostedBytes  = 1 << 20   // bytes per PostEvents
-	maxAckedEvents  = 4000      // events removed per AckEvents
+	maxAckedEvents  = 4000      // events removed or retained per AckEvents
 	maxAckedBoxes   = 1000      // outboxes per AckEvents
 	maxStates       = 100       // targets per AckEvents
 	maxTargetError  = 1 << 10   // bytes in a target's error message
@@ -129,7 +133,7 @@ func (a *applier) appendEvents(target string, outboxLimit, groupLimit uint32, ev
 	if err != nil {
 		return err
 	}
-	if box.First == box.Next {
+	if box.Len() == 0 {
 		box.First = a.index << positionShift
 		box.Next = box.First
 		used++
@@ -148,18 +152,22 @@ func (a *applier) appendEvents(target string, outboxLimit, groupLimit uint32, ev
 	limit := uint64(min(max(outboxLimit, 1), maxOutboxEvents))
 	capacity := min(limit, max(uint64(groupLimit)/max(used, 1), limit/minShareDivisor, 1))
 	// If the limit was lowered, shrink the outbox gradually to limit the writes per command.
-	for n := 0; n <= len(events) && box.Next-box.First > capacity; n++ {
-		if err := a.s.Delete(eventKey(a.cmd.Bucket, target, box.First)); err != nil {
+	for n := 0; n <= len(events) && box.Len() > capacity; n++ {
+		if err := a.s.Delete(eventKey(a.cmd.Bucket, target, box.Oldest())); err != nil {
 			return err
 		}
-		box.First++
+		if len(box.Retained) > 0 {
+			box.Retained = box.Retained[1:]
+		} else {
+			box.First++
+		}
 		box.Dropped++
 		box.DroppedMs = a.cmd.NowMs
 	}
 	return a.saveOutbox(a.cmd.Bucket, target, box)
 }
 
-// ackEvents removes acknowledged events from the front of their outboxes.
+// ackEvents removes acknowledged events from their outboxes.
 func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 	if len(c.Acked) > maxAckedBoxes || len(c.States) > maxStates {
 		return nil, reject(kind.InvalidArgument, "events: more than %d outboxes or %d targets in one command", maxAckedBoxes, maxStates)
@@ -179,6 +187,9 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 		if len(d.Bucket) != id.Size {
 			return nil, reject(kind.InvalidArgument, "bucket ID must be 16 bytes")
 		}
+		if len(d.Retain) > MaxRetainedEvents || !slices.IsSorted(d.Retain) {
+			return nil, reject(kind.InvalidArgument, "events: retained positions must be sorted and at most %d, got %d", MaxRetainedEvents, len(d.Retain))
+		}
 	}
 	used, err := countOutboxes(a.s)
 	if err != nil {
@@ -190,21 +201,17 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 		if err != nil {
 			return nil, err
 		}
-		if box.Next == 0 {
+		if box.Next == 0 || len(box.Retained) > left {
 			continue
 		}
-		for ; box.First < min(d.Next, box.Next) && left > 0; left-- {
-			if err := a.s.Delete(eventKey(d.Bucket, d.Target, box.First)); err != nil {
-				return nil, err
-			}
-			if box.First++; box.First == box.Next && used > 0 {
-				used--
-			}
-			if d.Dropped {
-				box.Dropped, box.DroppedMs = box.Dropped+1, a.cmd.NowMs
-			}
+		visited, err := a.removeAcked(box, d, left)
+		if err != nil {
+			return nil, err
 		}
-		if d.Forget && box.First == box.Next {
+		if left -= visited; visited > 0 && box.Len() == 0 && used > 0 {
+			used--
+		}
+		if d.Forget && box.Len() == 0 {
 			box.Dropped, box.DroppedMs = 0, 0
 		}
 		if err := a.saveOutbox(d.Bucket, d.Target, box); err != nil {
@@ -217,6 +224,29 @@ func (a *applier) ackEvents(c *metapb.AckEvents) (*metapb.Result, error) {
 		}
 	}
 	return &metapb.Result{}, a.saveTargetStates(c.States)
+}
+
+// removeAcked deletes the events of box that d acknowledges, and returns the number of events that it
+// visited. It visits all retained events, and further events up to a total of limit.
+func (a *applier) removeAcked(box *metapb.Outbox, d *metapb.Acked, limit int) (visited int, err error) {
+	positions := box.Retained
+	for ; box.First < min(d.Next, box.Next) && len(positions) < limit; box.First++ {
+		positions = append(positions, box.First)
+	}
+	box.Retained = nil
+	for _, position := range positions {
+		if _, listed := slices.BinarySearch(d.Retain, position); listed || position >= d.Next {
+			box.Retained = append(box.Retained, position)
+			continue
+		}
+		if err := a.s.Delete(eventKey(d.Bucket, d.Target, position)); err != nil {
+			return 0, err
+		}
+		if d.Dropped {
+			box.Dropped, box.DroppedMs = box.Dropped+1, a.cmd.NowMs
+		}
+	}
+	return len(positions), nil
 }
 
 // saveTargetStates records the latest delivery success and failure of each target.
@@ -258,7 +288,7 @@ func loadOutbox(r Reader, bucket []byte, target string) (*metapb.Outbox, error) 
 // saveOutbox writes an outbox record. It deletes the record instead if the outbox is empty and its
 // count of dropped events is zero.
 func (a *applier) saveOutbox(bucket []byte, target string, box *metapb.Outbox) error {
-	if box.First == box.Next && box.Dropped == 0 {
+	if box.Len() == 0 && box.Dropped == 0 {
 		return a.s.Delete(outboxKey(bucket, target))
 	}
 	return saveRecord(a.s, outboxKey(bucket, target), box)

@@ -50,8 +50,11 @@ func (m *model) emitEvents(version []byte, marker bool) {
 
 func (m *model) ack(c *metapb.AckEvents) {
 	for _, d := range c.Acked {
-		for left := d.Next & 7; left > 0 && len(m.events[d.Target]) > 0; left-- { // see machine.ack
-			m.events[d.Target] = m.events[d.Target][1:]
+		for i := min(int(d.Next&7), len(m.events[d.Target])) - 1; i >= 0; i-- { // machine.ack passes indexes
+			if slices.Contains(d.Retain, uint64(i)) {
+				continue
+			}
+			m.events[d.Target] = slices.Delete(m.events[d.Target], i, i+1)
 			if d.Dropped {
 				m.dropped[d.Target]++
 			}
@@ -87,8 +90,16 @@ func (ma *machine) readOutbox(t *rapid.T, target string) *metapb.Answer {
 func (ma *machine) ack(t *rapid.T) {
 	target := rapid.SampledFrom([]string{"hook", "queue"}).Draw(t, "target")
 	n := uint64(rapid.IntRange(0, testKeep).Draw(t, "acked"))
-	box := ma.readOutbox(t, target).Outboxes[0]
-	d := &metapb.Acked{Bucket: testBucket, Target: target, Next: box.First + n, Dropped: rapid.Bool().Draw(t, "given up")}
+	stored := ma.readOutbox(t, target)
+	d := &metapb.Acked{Bucket: testBucket, Target: target, Next: stored.Outboxes[0].Next + n, Dropped: rapid.Bool().Draw(t, "given up")}
+	var retained []uint64
+	for i, e := range stored.Events {
+		if uint64(i) == n {
+			d.Next = e.Position
+		} else if uint64(i) < n && rapid.Bool().Draw(t, "retained") {
+			d.Retain, retained = append(d.Retain, e.Position), append(retained, uint64(i))
+		}
+	}
 	for range 2 {
 		ma.index++
 		for _, s := range []*guardStore{ma.a, ma.b} {
@@ -97,7 +108,7 @@ func (ma *machine) ack(t *rapid.T) {
 			}
 		}
 	}
-	ma.m.ack(&metapb.AckEvents{Acked: []*metapb.Acked{{Target: target, Next: n, Dropped: d.Dropped}}})
+	ma.m.ack(&metapb.AckEvents{Acked: []*metapb.Acked{{Target: target, Next: n, Retain: retained, Dropped: d.Dropped}}})
 }
 
 // compareEvents compares the outboxes with the model.
@@ -129,12 +140,16 @@ func (c *storeContents) checkEvents(t failer) {
 	t.Helper()
 	for name, events := range c.events {
 		box := c.boxes[name]
-		if box == nil || box.First != events[0].Position || box.Next != events[len(events)-1].Position+1 || box.Next-box.First != uint64(len(events)) {
+		positions := slices.Clone(box.GetRetained())
+		for at := box.GetFirst(); at < box.GetNext(); at++ {
+			positions = append(positions, at)
+		}
+		if !slices.EqualFunc(events, positions, func(e *metapb.Event, at uint64) bool { return e.Position == at }) {
 			t.Fatalf("outbox %q has %d events starting at %d, but its record is %v", name, len(events), events[0].Position, box)
 		}
 	}
 	for name, box := range c.boxes {
-		if box.First != box.Next && c.events[name] == nil || box.First == box.Next && box.Dropped == 0 {
+		if box.Len() > 0 && c.events[name] == nil || box.Len() == 0 && box.Dropped == 0 {
 			t.Fatalf("outbox %q has no events, but its record is %v", name, box)
 		}
 	}
@@ -146,7 +161,7 @@ func (c *storeContents) checkEvents(t failer) {
 // The following functions format outboxes for the script tests.
 
 func describeOutbox(b *metapb.Outbox) string {
-	out := fmt.Sprintf("outbox %s of %s: %d events", b.Target, cmp.Or(b.BucketName, "-"), b.Next-b.First)
+	out := fmt.Sprintf("outbox %s of %s: %d events", b.Target, cmp.Or(b.BucketName, "-"), b.Len())
 	if b.Dropped > 0 {
 		out += fmt.Sprintf(", %d dropped until t=%d", b.Dropped, b.DroppedMs)
 	}
@@ -251,4 +266,15 @@ func TestEventCommandsFitInOneTransaction(t *testing.T) {
 	if n, err := countOutboxes(s); n != 0 || err != nil {
 		t.Fatalf("%d outboxes are left, %v", n, err)
 	}
+	// Every outbox record has the maximum of retained events.
+	for _, d := range ack.Acked {
+		box := &metapb.Outbox{First: 1 << 62, Next: 1 << 62, BucketName: strings.Repeat("b", 63)}
+		for n := range uint64(MaxRetainedEvents) {
+			box.Retained = append(box.Retained, 1<<61+n)
+		}
+		if err := saveRecord(s, outboxKey(d.Bucket, target), box); err != nil {
+			t.Fatal(err)
+		}
+	}
+	apply(&metapb.Command{Op: &metapb.Command_AckEvents{AckEvents: ack}})
 }

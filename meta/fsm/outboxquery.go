@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -43,16 +44,16 @@ func listOutboxes(r Reader, q *metapb.ListOutboxes) (*metapb.Answer, error) {
 		}
 	}
 	for _, box := range a.Outboxes {
-		if box.First == box.Next {
+		if box.Len() == 0 {
 			continue
 		}
 		oldest := &metapb.Event{}
-		ok, err := loadRecord(r, eventKey(box.Bucket, box.Target, box.First), "event", oldest)
+		ok, err := loadRecord(r, eventKey(box.Bucket, box.Target, box.Oldest()), "event", oldest)
 		if err != nil {
 			return nil, err
 		}
 		if !ok {
-			return nil, corruptionError(fmt.Sprintf("outbox event %d is missing", box.First), nil)
+			return nil, corruptionError(fmt.Sprintf("outbox event %d is missing", box.Oldest()), nil)
 		}
 		box.OldestMs = oldest.TimeMs
 	}
@@ -100,6 +101,15 @@ func (r EventRecord) Event() (bucket id.Bucket, target string, e *metapb.Event, 
 // IsFirstEvent reports whether e was appended to an empty outbox.
 func IsFirstEvent(e *metapb.Event) bool { return e.Position == e.Sequence<<positionShift }
 
+// positionFrom returns the position of the oldest event of box at or after from. If there is none, the
+// result is at least box.Next.
+func positionFrom(box *metapb.Outbox, from uint64) uint64 {
+	if i, _ := slices.BinarySearch(box.Retained, from); i < len(box.Retained) {
+		return box.Retained[i]
+	}
+	return max(from, box.First)
+}
+
 // readOutbox returns a page of events, starting at q.From or the oldest event, whichever is later.
 func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 	if err := checkTarget(q.Target); err != nil {
@@ -115,7 +125,7 @@ func readOutbox(r Reader, q *metapb.ReadOutbox) (*metapb.Answer, error) {
 	box.Bucket, box.Target = q.Bucket, q.Target
 	a := &metapb.Answer{Outboxes: []*metapb.Outbox{box}}
 	size := 0
-	for at := max(q.From, box.First); at < box.Next; at++ {
+	for at := positionFrom(box, q.From); at < box.Next; at = positionFrom(box, at+1) {
 		if len(a.Events) >= int(min(q.Limit, maxPage)) || size > maxEventPage {
 			a.Truncated = true
 			break

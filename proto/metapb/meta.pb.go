@@ -8663,17 +8663,19 @@ func (x *Event) GetSource() *EventSource {
 	return nil
 }
 
-// Outbox is the queue of events from one bucket to one target. Positions are consecutive.
+// Outbox is the queue of events from one bucket to one target. It holds the retained events,
+// followed by the events at all positions from first to next.
 type Outbox struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bucket        []byte                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`                         // 16-byte bucket ID; stored in the key, not the value
 	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`                         // stored in the key, not the value
-	First         uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`                          // position of the oldest event
-	Next          uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`                            // position of the next event; equals first if empty
+	First         uint64                 `protobuf:"varint,3,opt,name=first,proto3" json:"first,omitempty"`                          // position of the oldest event that is not in retained
+	Next          uint64                 `protobuf:"varint,4,opt,name=next,proto3" json:"next,omitempty"`                            // position of the next event
 	Dropped       uint64                 `protobuf:"varint,5,opt,name=dropped,proto3" json:"dropped,omitempty"`                      // number of events dropped without delivery
 	DroppedMs     int64                  `protobuf:"varint,6,opt,name=dropped_ms,json=droppedMs,proto3" json:"dropped_ms,omitempty"` // when the last event was dropped
 	BucketName    string                 `protobuf:"bytes,7,opt,name=bucket_name,json=bucketName,proto3" json:"bucket_name,omitempty"`
 	OldestMs      int64                  `protobuf:"varint,8,opt,name=oldest_ms,json=oldestMs,proto3" json:"oldest_ms,omitempty"` // time of the oldest event; set only in responses
+	Retained      []uint64               `protobuf:"varint,9,rep,packed,name=retained,proto3" json:"retained,omitempty"`          // positions of the events before first, ascending; level 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8762,6 +8764,13 @@ func (x *Outbox) GetOldestMs() int64 {
 		return x.OldestMs
 	}
 	return 0
+}
+
+func (x *Outbox) GetRetained() []uint64 {
+	if x != nil {
+		return x.Retained
+	}
+	return nil
 }
 
 // NoteReplicated stores the replication status of versions in a bucket, skipping deleted versions.
@@ -9066,9 +9075,10 @@ type Acked struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Bucket        []byte                 `protobuf:"bytes,1,opt,name=bucket,proto3" json:"bucket,omitempty"`
 	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"`
-	Next          uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`       // position of the first event to keep
-	Dropped       bool                   `protobuf:"varint,4,opt,name=dropped,proto3" json:"dropped,omitempty"` // count the removed events as dropped
-	Forget        bool                   `protobuf:"varint,5,opt,name=forget,proto3" json:"forget,omitempty"`   // reset the dropped count if the outbox is empty
+	Next          uint64                 `protobuf:"varint,3,opt,name=next,proto3" json:"next,omitempty"`            // position of the first event to keep
+	Dropped       bool                   `protobuf:"varint,4,opt,name=dropped,proto3" json:"dropped,omitempty"`      // count the removed events as dropped
+	Forget        bool                   `protobuf:"varint,5,opt,name=forget,proto3" json:"forget,omitempty"`        // reset the dropped count if the outbox is empty
+	Retain        []uint64               `protobuf:"varint,6,rep,packed,name=retain,proto3" json:"retain,omitempty"` // positions before next whose events stay, ascending; level 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9136,6 +9146,13 @@ func (x *Acked) GetForget() bool {
 		return x.Forget
 	}
 	return false
+}
+
+func (x *Acked) GetRetain() []uint64 {
+	if x != nil {
+		return x.Retain
+	}
+	return nil
 }
 
 // ListOutboxes lists outboxes with pending or dropped events, sorted by bucket and target.
@@ -10103,7 +10120,7 @@ const file_meta_proto_rawDesc = "" +
 	"version_id\x18\t \x01(\fR\tversionId\x12!\n" +
 	"\fcontent_type\x18\n" +
 	" \x01(\tR\vcontentType\x125\n" +
-	"\x06source\x18\v \x01(\v2\x1d.holdfast.meta.v1.EventSourceR\x06source\"\xd9\x01\n" +
+	"\x06source\x18\v \x01(\v2\x1d.holdfast.meta.v1.EventSourceR\x06source\"\xf5\x01\n" +
 	"\x06Outbox\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\fR\x06bucket\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x14\n" +
@@ -10114,7 +10131,8 @@ const file_meta_proto_rawDesc = "" +
 	"dropped_ms\x18\x06 \x01(\x03R\tdroppedMs\x12\x1f\n" +
 	"\vbucket_name\x18\a \x01(\tR\n" +
 	"bucketName\x12\x1b\n" +
-	"\toldest_ms\x18\b \x01(\x03R\boldestMs\"?\n" +
+	"\toldest_ms\x18\b \x01(\x03R\boldestMs\x12\x1a\n" +
+	"\bretained\x18\t \x03(\x04R\bretained\"?\n" +
 	"\x0eNoteReplicated\x12-\n" +
 	"\x05noted\x18\x01 \x03(\v2\x17.holdfast.meta.v1.NotedR\x05noted\"R\n" +
 	"\x05Noted\x12\x10\n" +
@@ -10135,13 +10153,14 @@ const file_meta_proto_rawDesc = "" +
 	"success_ms\x18\x02 \x01(\x03R\tsuccessMs\x12\x19\n" +
 	"\berror_ms\x18\x03 \x01(\x03R\aerrorMs\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12\x16\n" +
-	"\x06forget\x18\x05 \x01(\bR\x06forget\"}\n" +
+	"\x06forget\x18\x05 \x01(\bR\x06forget\"\x95\x01\n" +
 	"\x05Acked\x12\x16\n" +
 	"\x06bucket\x18\x01 \x01(\fR\x06bucket\x12\x16\n" +
 	"\x06target\x18\x02 \x01(\tR\x06target\x12\x12\n" +
 	"\x04next\x18\x03 \x01(\x04R\x04next\x12\x18\n" +
 	"\adropped\x18\x04 \x01(\bR\adropped\x12\x16\n" +
-	"\x06forget\x18\x05 \x01(\bR\x06forget\"j\n" +
+	"\x06forget\x18\x05 \x01(\bR\x06forget\x12\x16\n" +
+	"\x06retain\x18\x06 \x03(\x04R\x06retain\"j\n" +
 	"\fListOutboxes\x12!\n" +
 	"\fafter_bucket\x18\x01 \x01(\fR\vafterBucket\x12!\n" +
 	"\fafter_target\x18\x02 \x01(\tR\vafterTarget\x12\x14\n" +
