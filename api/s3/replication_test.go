@@ -65,6 +65,53 @@ func TestReplicationTargetsMustFitBesideEventTargets(t *testing.T) {
 	}
 }
 
+// replicationRules returns n rules with different targets. In prefix, # stands for the rule's number.
+func replicationRules(n int, prefix string) string {
+	const end = "</ReplicationConfiguration>"
+	doc, rule, _ := strings.Cut(strings.TrimSuffix(replicationRule("Enabled", "arn:aws:s3::dr#:other"), end), "<Rule>")
+	rule = "<Rule>" + strings.NewReplacer(">1<", ">#<", ">a<", ">"+prefix+"<").Replace(rule)
+	for i := range n {
+		doc += strings.ReplaceAll(rule, "#", strconv.Itoa(i))
+	}
+	return doc + end
+}
+
+// A command accepts eight targets, so writes would fail under the rejected rules.
+func TestReplicationTargetsPerKeyAreLimited(t *testing.T) {
+	for _, c := range []struct {
+		rules, events, wantError string
+	}{
+		{rules: replicationRules(8, "a")},
+		{rules: replicationRules(9, "a"), wantError: `at most 8 targets, but the rules for the prefix "a" select 9`},
+		{rules: strings.Replace(replicationRules(9, "a"), ">a<", ">ab<", 1), wantError: `prefix "ab" select 9`},
+		{rules: strings.Replace(replicationRules(9, "a"), "Enabled", "Disabled", 1)},
+		{rules: strings.Replace(replicationRules(9, "a"), "dr0:other", "dr1:second", 1)},
+		{rules: replicationRules(20, "#/"), events: "s3:ObjectRemoved:*"},
+		{rules: replicationRules(7, "a"), events: "s3:ObjectCreated:*"},
+		{rules: replicationRules(8, "a"), events: "s3:ObjectCreated:*", wantError: "8 replication targets"},
+		{rules: replicationRules(7, "a"), events: "s3:ObjectRemoved:*", wantError: "7 replication targets"},
+	} {
+		requests := [][2]string{{"/docs?replication", c.rules}}
+		if c.events != "" {
+			requests = append(requests, [2]string{"/docs?notification", mcRules(c.events, "minio1")})
+		}
+		for range requests { // in either order
+			b := newTestServer(t, func(c *Config) { c.Replicas, c.Targets = &fakeReplicas{}, &fakeTargets{} }).createDocsBucket()
+			r := b.do("PUT", "/docs?versioning", "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>")
+			for _, request := range requests {
+				b.wantStatus(200, r)
+				r = b.do("PUT", request[0], request[1])
+			}
+			if c.wantError == "" {
+				b.wantStatus(200, r)
+			} else if !strings.Contains(b.wantStatus(400, r).message(), c.wantError) {
+				t.Errorf("got %q, want %q", r.message(), c.wantError)
+			}
+			slices.Reverse(requests)
+		}
+	}
+}
+
 // A rule with an unknown target is rejected unless it is disabled.
 func TestReplicationRequiresTarget(t *testing.T) {
 	replicas := &fakeReplicas{}

@@ -80,17 +80,19 @@ const (
 	maxCommandSubscribers = 8
 	// replicationReserve is the number of subscribers that is kept free for replication.
 	replicationReserve = 2
-	// deletionSubscribers is the highest number of subscribers for rules that do not overlap.
-	deletionSubscribers = 2
 )
 
-// CheckFanOut returns an error if an operation could have too many subscribers in a bucket with the
-// given number of replication targets.
+// CheckFanOut returns an error if an operation could have too many subscribers in a bucket that
+// replicates a key to at most the given number of targets.
 func (c *Config) CheckFanOut(replicationTargets int) error {
-	limit := max(deletionSubscribers, maxCommandSubscribers-max(replicationReserve, replicationTargets))
+	limit := max(0, maxCommandSubscribers-max(replicationReserve, replicationTargets))
 	if n := c.maxSubscribers(); n > limit {
-		return invalidArgumentError("An event can go to at most %d targets, but these rules select up to %d. "+
+		err := invalidArgumentError("An event can go to at most %d targets, but these rules select up to %d. "+
 			"A target counts twice if it receives both kinds of deletion.", limit, n)
+		if replicationTargets > replicationReserve {
+			return invalidArgumentError("The bucket's notification rules leave no room for %d replication targets. %s", replicationTargets, err)
+		}
+		return err
 	}
 	return nil
 }

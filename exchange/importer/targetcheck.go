@@ -120,5 +120,5 @@ func (i *Importer) previewReplication(ctx context.Context, _ *remote, f *convert
 	if len(missing) > 0 {
 		return missingTargetsError(missing)
 	}
-	return nil
+	return config.CheckFanOut("") // a rule can omit its target only if there is just one
 }

@@ -66,8 +66,12 @@ func checkOutgoing(o *metapb.Outgoing) error {
 	if o == nil {
 		return nil
 	}
-	if len(o.Subscribers) > maxSubscribers || proto.Size(o.Source) > maxEventSource {
-		return reject(kind.InvalidArgument, "events: too many targets, or the event source is too large")
+	if len(o.Subscribers) > maxSubscribers {
+		return reject(kind.InvalidArgument, "The bucket's replication and notification rules select %d targets for this change, "+
+			"but at most %d are supported. Remove rules, or give them prefixes that do not overlap.", len(o.Subscribers), maxSubscribers)
+	}
+	if size := proto.Size(o.Source); size > maxEventSource {
+		return reject(kind.InvalidArgument, "events: event source must be at most %d bytes, got %d", maxEventSource, size)
 	}
 	for i, s := range o.Subscribers {
 		if err := checkTarget(s.GetTarget()); err != nil {

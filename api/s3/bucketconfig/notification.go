@@ -91,14 +91,12 @@ func (s *Service) bindRules(ctx context.Context, config *notification.Config) (a
 }
 
 // countReplicationTargets returns the number of targets in the replication rules of b.
-func (s *Service) countReplicationTargets(b *object.BucketInfo) int {
-	stores := map[string]bool{}
+// countReplicationTargets returns the highest number of targets that a key of b is replicated to.
+func (s *Service) countReplicationTargets(b *object.BucketInfo) (n int) {
 	if config := s.Rules(b).Replicas; config != nil {
-		for i := range config.Rules {
-			stores[object.ReplicationTarget(b, &config.Rules[i])] = true
-		}
+		n, _ = config.FanOut(string(b.Documents[object.DocumentReplicaStore]))
 	}
-	return len(stores)
+	return n
 }
 
 // testTargets returns an error that lists the destinations that the bucket cannot use.

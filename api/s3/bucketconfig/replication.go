@@ -40,7 +40,6 @@ func (s *Service) onPutReplication(ctx context.Context, r *Request, value xmlio.
 	}
 	change.IfRevision = r.Bucket.Revision // fail if versioning changes concurrently
 	config, used, existing, encrypted := value.(*replication.Config), false, false, false
-	stores := map[string]bool{}
 	for i := range config.Rules {
 		if !config.Rules[i].Enabled {
 			continue
@@ -62,7 +61,6 @@ func (s *Service) onPutReplication(ctx context.Context, r *Request, value xmlio.
 		case name == "":
 			change.Documents[object.DocumentReplicaStore] = []byte(found)
 		}
-		stores[found] = true
 		if err := s.authorizeTarget(ctx, r, s.cfg.Replicas.Permit, found, config.Rules[i].Destination.BucketName()); err != nil {
 			return err
 		}
@@ -70,9 +68,14 @@ func (s *Service) onPutReplication(ctx context.Context, r *Request, value xmlio.
 			return err
 		}
 	}
+	defaultTarget := string(change.Documents[object.DocumentReplicaStore])
+	if err := config.CheckFanOut(defaultTarget); err != nil {
+		return err
+	}
 	if events := s.Rules(r.Bucket).Events; events != nil {
-		if err := events.CheckFanOut(len(stores)); err != nil {
-			return s3err.BadRequest("The bucket's notification rules leave no room for %d replication targets. %s", len(stores), err)
+		targets, _ := config.FanOut(defaultTarget)
+		if err := events.CheckFanOut(targets); err != nil {
+			return s3err.BadRequest("%s", err)
 		}
 	}
 	if err := recordAuthor(r, change); err != nil {
