@@ -16,7 +16,7 @@ import (
 	"github.com/zeebo/xxh3"
 )
 
-// scratchSpace holds the temporary files of several diskMaps, and their first error. After an error
+// scratchSpace holds the temporary files of several diskMaps and queues, and their first error. After an error
 // the maps may lack entries, so the caller must check err before it acts on a lookup.
 type scratchSpace struct {
 	dir string
@@ -90,6 +90,21 @@ type diskMap[V any] struct {
 
 func newDiskMap[V any](space *scratchSpace) *diskMap[V] {
 	return &diskMap[V]{space: space, seed: maphash.MakeSeed()}
+}
+
+// newHashSet returns a function that adds a hash to a set, and reports whether it is new. The set is
+// stored in space, or in memory if space is nil.
+func newHashSet(space *scratchSpace) (add func(xxh3.Uint128) bool) {
+	if space != nil {
+		m := newDiskMap[bool](space)
+		return func(hash xxh3.Uint128) bool { return m.set(hash, true) }
+	}
+	m := map[xxh3.Uint128]struct{}{}
+	return func(hash xxh3.Uint128) bool {
+		_, known := m[hash]
+		m[hash] = struct{}{}
+		return !known
+	}
 }
 
 // get returns the value for key, or the zero value.

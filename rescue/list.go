@@ -36,6 +36,7 @@ type versionList struct {
 	file           *os.File
 	lock           *os.File
 	space          *scratchSpace // holds the maps below; check its error before acting on a result
+	toWithdraw     entryQueue    // deleted versions that an earlier run saved
 
 	mu sync.Mutex
 	// recovered maps each recovered version to the number of newer versions of its key, as recorded
@@ -84,7 +85,7 @@ func openList(dir string, ident listIdentity, target Target, existsInTarget func
 	}
 	s := &scratchSpace{dir: dir}
 	l := &versionList{
-		dir: dir, target: target, existsInTarget: existsInTarget, lock: lock, flushed: time.Now(), space: s,
+		dir: dir, target: target, existsInTarget: existsInTarget, lock: lock, flushed: time.Now(), space: s, toWithdraw: entryQueue{space: s},
 		recovered: newDiskMap[int](s), newer: newDiskMap[int](s), reasons: newDiskMap[string](s), nullModTimes: newDiskMap[int64](s),
 		newNullModTimes: newDiskMap[int64](s), sealed: newDiskMap[bool](s), decrypted: newDiskMap[bool](s), deleted: newDiskMap[*Entry](s),
 		rewrappedMs: newDiskMap[int64](s), rotated: newDiskMap[*Entry](s),

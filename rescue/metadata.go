@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 
+	"github.com/zeebo/xxh3"
+
 	"holdfast/internal/id"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
@@ -29,7 +31,8 @@ type metadata struct {
 	system        *history.System
 	systemSources sourceSet
 	buckets       map[id.Bucket]*metapb.Bucket
-	groups        []*group // includes the lost groups, which have no sources
+	groups        []*group      // includes the lost groups, which have no sources
+	scratch       *scratchSpace // for the set of deleted versions; nil if the run writes nothing
 }
 
 func readMetadata(drives []*disk.Drive) (*metadata, error) {
@@ -225,7 +228,7 @@ func mergeVersions(current, older []*metapb.Manifest) []*metapb.Manifest {
 
 // visitDeleted visits the deleted versions of g, that is, those that exist only on older replicas.
 func (m *metadata) visitDeleted(g *group, visit func(versions []*version, deleted bool) error) error {
-	seen := map[string]bool{}
+	isNew := newHashSet(m.scratch) // several replicas can have the same version
 	_, lastIndex := g.sources[0].log.Last()
 	for _, r := range g.replicas {
 		if r.Origin != disk.Live || r.Group == disk.UnknownGroup || r.Applied >= lastIndex {
@@ -238,16 +241,13 @@ func (m *metadata) visitDeleted(g *group, visit func(versions []*version, delete
 			}
 			all = slices.DeleteFunc(all, func(old *metapb.Manifest) bool {
 				same := func(m *metapb.Manifest) bool { return bytes.Equal(m.VersionId, old.VersionId) }
-				return seen[string(old.VersionId)] || slices.ContainsFunc(latest, same)
+				return slices.ContainsFunc(latest, same) || !isNew(xxh3.Hash128(slices.Concat(bucket[:], old.VersionId, []byte(key))))
 			})
 			if len(all) == 0 {
 				return nil
 			}
 			versions := m.newVersions(g.states[0], bucket, key, all)
 			versions[0].newest = false
-			for _, m := range all {
-				seen[string(m.VersionId)] = true
-			}
 			return visit(versions, true)
 		})
 		if err != nil && r.Damage() == nil {

@@ -39,7 +39,13 @@ func readSavedList(t *testing.T, path string) (saved, deleted []Entry, err error
 		return nil, nil, err
 	}
 	err = l.forEachKey(func(versions []Entry) error { saved = append(saved, versions...); return nil })
-	return saved, l.deleted, errors.Join(err, l.close())
+	deletedErr := l.forEachLine(func(e *Entry, _ int64) error {
+		if e.State == Deleted {
+			deleted = append(deleted, *e)
+		}
+		return nil
+	})
+	return saved, deleted, errors.Join(err, deletedErr, l.close())
 }
 
 // Decrypting x in a later run must remove the encrypted copy of x, but not an unrelated object

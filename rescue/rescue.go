@@ -64,9 +64,8 @@ type run struct {
 	list     *versionList // nil if there is no target
 	meter    progressMeter
 
-	mu      sync.Mutex
-	report  *Report
-	deleted []Entry // deleted versions that an earlier run saved
+	mu     sync.Mutex
+	report *Report
 }
 
 // Run recovers the object versions on cfg.Drives, writes them to cfg.Target, and returns a report.
@@ -179,6 +178,7 @@ func (r *run) rescueAll(ctx context.Context) error {
 		if err := saveBuckets(r.cfg.List, r.metadata.system.Buckets); err != nil {
 			return errors.Join(err, r.list.close())
 		}
+		r.metadata.scratch = r.list.space
 	}
 	r.meter.start = time.Now()
 	defer r.startProgressReports()()
@@ -195,21 +195,20 @@ func (r *run) rescueAll(ctx context.Context) error {
 // withdrawDeleted retracts the versions that an earlier run saved but that are now known to be
 // deleted. It must run last, after newer versions have been saved at their final paths.
 func (r *run) withdrawDeleted(ctx context.Context) error {
-	for i := range r.deleted {
-		e := &r.deleted[i]
+	return r.list.toWithdraw.forEach(func(e *Entry) error {
 		if !r.list.isInTarget(e) { // already replaced by a newer null version
-			if err := r.recordEntry(e, false); err != nil {
-				return err
-			}
-			continue
+			return r.recordEntry(e, false)
+		}
+		if err := r.list.space.err(); err != nil { // a failed lookup must not withdraw the newer version
+			return err
 		}
 		if err := r.classifyResult(ctx, e, r.cfg.Target.Withdraw(e)); err != nil {
 			return err
 		}
 		r.list.markWithdrawn(e)
 		r.report.add(e)
-	}
-	return nil
+		return nil
+	})
 }
 
 // startProgressReports calls cfg.Progress periodically until the returned function is called.
@@ -275,11 +274,7 @@ func (r *run) rescueKey(ctx context.Context, j job) error {
 		}
 		e := v.toEntry()
 		if j.deleted {
-			if e.State = Deleted; r.list != nil && r.list.isInTarget(&e) {
-				r.mu.Lock()
-				r.deleted = append(r.deleted, e)
-				r.mu.Unlock()
-			} else if err := r.recordEntry(&e, false); err != nil {
+			if err := r.recordDeleted(&e); err != nil {
 				return err
 			}
 			continue
@@ -300,6 +295,14 @@ func (r *run) rescueKey(ctx context.Context, j job) error {
 		}
 	}
 	return nil
+}
+
+// recordDeleted records a deleted version, or queues it for withdrawDeleted if an earlier run saved it.
+func (r *run) recordDeleted(e *Entry) error {
+	if e.State = Deleted; r.list != nil && r.list.isInTarget(e) {
+		return r.list.toWithdraw.add(e)
+	}
+	return r.recordEntry(e, false)
 }
 
 // rescueVersion recovers v and records the outcome in e. The outOfOrder argument indicates that an

@@ -61,7 +61,7 @@ func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
 }
 
 // resendAll makes two passes over the saved versions: the first counts them, and the second sends
-// them.
+// them. It then withdraws the versions that the list marks as deleted.
 func (r *run) resendAll(ctx context.Context, s *savedDir, path string) (err error) {
 	saved, err := openSavedList(path, r.cfg.List)
 	if err != nil {
@@ -84,7 +84,15 @@ func (r *run) resendAll(ctx context.Context, s *savedDir, path string) (err erro
 	if err := saved.forEachKey(func(versions []Entry) error { return r.resendKey(ctx, s, versions) }); err != nil {
 		return err
 	}
-	r.deleted = slices.DeleteFunc(saved.deleted, func(e Entry) bool { return !r.includesBucket(e.Bucket) || !r.list.isInTarget(&e) })
+	err = saved.forEachLine(func(e *Entry, _ int64) error {
+		if e.State != Deleted || !r.includesBucket(e.Bucket) || !r.list.isInTarget(e) {
+			return nil
+		}
+		return r.list.toWithdraw.add(e)
+	})
+	if err != nil {
+		return err
+	}
 	return r.withdrawDeleted(ctx)
 }
 

@@ -21,7 +21,6 @@ type savedList struct {
 	space    *scratchSpace
 	last     *diskMap[int64] // by key: offset of the last line
 	previous *diskMap[int64] // by offset of a line: offset of the previous line of the same key
-	deleted  []Entry         // versions that later runs found to be deleted
 }
 
 // openSavedList opens the list at path, and builds its index in scratchDir.
@@ -33,14 +32,11 @@ func openSavedList(path, scratchDir string) (*savedList, error) {
 	space := &scratchSpace{dir: scratchDir}
 	l := &savedList{file: f, space: space, last: newDiskMap[int64](space), previous: newDiskMap[int64](space)}
 	err = l.forEachLine(func(e *Entry, offset int64) error {
-		switch e.State {
-		case Recovered, Sealed:
+		if e.State == Recovered || e.State == Sealed {
 			if before, found := l.last.lookup(keyHash(e)); found {
 				l.previous.set(offsetKey(offset), before)
 			}
 			l.last.set(keyHash(e), offset)
-		case Deleted:
-			l.deleted = append(l.deleted, *e)
 		}
 		return space.err()
 	})
