@@ -17,6 +17,7 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/keycmd"
+	"holdfast/cli/kubecmd"
 	"holdfast/cli/miniomode"
 	"holdfast/cli/offlinecmd"
 	"holdfast/cli/servercmd"
@@ -70,7 +71,7 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(
 		servercmd.NewDevCmd(versionString()), servercmd.NewServerCmd(versionString()), servercmd.NewSecretCmd(),
-		servercmd.NewHealthCmd(), servercmd.NewComposeCmd(), servercmd.NewDurabilityCmd(),
+		servercmd.NewHealthCmd(), servercmd.NewComposeCmd(), kubecmd.NewKubernetesCmd(), servercmd.NewDurabilityCmd(),
 		newAdminCmd(), keycmd.NewKeyCmd(), offlinecmd.NewRescueCmd(), offlinecmd.NewAuditCmd(), newManCmd(), newVersionCmd(),
 	)
 	root.Version = versionLine()

@@ -23,12 +23,16 @@ metadataDrives:
   storageClass: ""
 
 # Name of a Secret with the keys cluster.secret, credentials and metrics.token. If empty, the chart
-# generates one on first installation. Required with tools that only render charts, such as Argo CD.
+# generates one on first installation. Required with "helm template", which Argo CD uses.
 existingSecret: ""
 
 # Additional server settings, named as in deploy/package/holdfast.yaml.
 # Example: {scheme: 4+2, region: eu-central-1}
 settings: {}
+
+# Buckets, policies, groups and users, in the format of docs/bootstrap.md. Each access key takes its
+# secret from a Secret: {access_key: app, secret_key_from: {name: SECRET, key: KEY}}
+bootstrap: {}
 
 # Domains for virtual-hosted-style requests, such as BUCKET.s3.example.com.
 domains: []
@@ -38,6 +42,16 @@ service:
   type: ClusterIP
   port: 9000
   annotations: {}
+
+# Routes from a proxy that terminates TLS, for the domains and their subdomains. Both require
+# settings.trusted-proxy, without which the server rejects SSE-C requests.
+ingress:
+  enabled: false
+  className: ""
+  tlsSecret: ""               # "" selects the proxy's default certificate
+  annotations: {}
+httpRoute:
+  parentRefs: []              # Gateway listeners. Example: [{name: public, sectionName: https}]
 
 # Certificate presented to clients. If neither secret nor issuer is set, the server issues its own.
 tls:
@@ -56,13 +70,28 @@ serviceAccountSignIn: false
 shutdownDelay: 10
 drainTimeout: 20
 
-# OnDelete: you replace pods one at a time, when "holdfast admin upgrade status" reports that it is
-# safe.
+# WhenSafe: upgrades and evictions stop one pod at a time, and only when "holdfast admin upgrade
+# status" reports that it is safe.
+# OnDelete: you replace the pods. Evictions do not wait for redundancy.
 # RollingUpdate: Kubernetes replaces each pod as soon as the previous one is ready, even if
 # redundancy has not been restored.
-updateStrategy: OnDelete
+# "": WhenSafe for a new release, which then keeps it. OnDelete for other releases, and with
+# "helm template".
+updateStrategy: ""
 
-# Maximum number of pods that can be evicted at the same time.
+# Makes the API server reject a "kubectl scale" that removes some of the pods. Requires Kubernetes
+# 1.30, and permission to create a ValidatingAdmissionPolicy.
+rejectManualScaleDown: false
+
+# The small pods that replace outdated pods, check a change of replicas, and run "helm test".
+tools:
+  image: ""                   # "" selects image; must be release 0.5.0 or later
+  resources:
+    requests:
+      cpu: 10m
+      memory: 64Mi
+
+# Maximum number of pods that can be evicted at the same time. Must be 0 or 1 with WhenSafe.
 podDisruptionBudget:
   maxUnavailable: 1
 

@@ -13,7 +13,7 @@ func layers() [][]string {
 		{"scripts"},
 		{"cmd/holdfast"},
 		{"cli/clustercmd"},
-		{"cli/bucketcmd", "cli/diagnosticcmd", "cli/exchangecmd", "cli/identitycmd", "cli/keycmd", "cli/offlinecmd", "cli/servercmd"},
+		{"cli/bucketcmd", "cli/diagnosticcmd", "cli/exchangecmd", "cli/identitycmd", "cli/keycmd", "cli/kubecmd", "cli/offlinecmd", "cli/servercmd"},
 		{"cli/session"},
 		{"cli/local", "cli/miniomode"},
 		{"cli/cmdline", "cli/display"},

@@ -112,13 +112,16 @@ func TestPodsAreRestricted(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, file := range valueFiles(t) {
-		pod := render(t, values(t, file)).statefulSets["holdfast"].Spec.Template
-		level := security.LevelVersion{Level: security.LevelRestricted, Version: security.LatestVersion()}
-		if sum := policy.AggregateCheckResults(evaluator.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec)); !sum.Allowed {
-			t.Errorf("%s: %s", file, sum.ForbiddenDetail())
-		}
-		if c := pod.Spec.Containers[0].SecurityContext; c.ReadOnlyRootFilesystem == nil || !*c.ReadOnlyRootFilesystem {
-			t.Errorf("%s: root file system is writable", file)
+		for name, pod := range render(t, values(t, file)).podTemplates() {
+			level := security.LevelVersion{Level: security.LevelRestricted, Version: security.LatestVersion()}
+			if sum := policy.AggregateCheckResults(evaluator.EvaluatePod(level, &pod.ObjectMeta, &pod.Spec)); !sum.Allowed {
+				t.Errorf("%s: %s: %s", file, name, sum.ForbiddenDetail())
+			}
+			for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
+				if readOnly := c.SecurityContext.ReadOnlyRootFilesystem; readOnly == nil || !*readOnly {
+					t.Errorf("%s: %s: root file system is writable", file, c.Name)
+				}
+			}
 		}
 	}
 }
@@ -209,7 +212,13 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 		"settings.data=/x":               "'data'",
 		"updateStrategy=Recreate":        "/updateStrategy",
 		"tls.secret=a,tls.issuer.name=b": "tls.secret and tls.issuer.name are both set",
-		"domains[0]=https://s3.local":    "/domains/0",
+		"podDisruptionBudget.maxUnavailable=2,updateStrategy=WhenSafe": "must be 0 or 1",
+		"bootstrap.users.a.access_keys[0].access_key=a":                "secret_key_from",
+		"bootstrap.buckets.abc.quota=1,settings.bootstrap=/a":          "are both set",
+		"ingress.enabled=true":                                         "domains is empty",
+		"ingress.enabled=true,domains[0]=s3.local":                     "settings.trusted-proxy is not set",
+		"httpRoute.parentRefs[0].name=a,domains[0]=s3.local":           "settings.trusted-proxy is not set",
+		"domains[0]=https://s3.local":                                  "/domains/0",
 	} {
 		if _, err := templates(t, "holdfast", values(t, "", set)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %q", set, err, want)
@@ -241,6 +250,20 @@ func TestUpgradeKeepsSecrets(t *testing.T) {
 	delete(first.Data, "metrics.token")
 	if _, err := templates(t, "holdfast", values(t, "", "existingSecret=mine"), first); err == nil || !strings.Contains(err.Error(), "mine lacks the key metrics.token") {
 		t.Error(err)
+	}
+}
+
+// TestSecretsAreGeneratedOnlyByInstall checks the commands that could otherwise replace the secrets
+// of a running installation.
+func TestSecretsAreGeneratedOnlyByInstall(t *testing.T) {
+	for command, want := range map[invocation]string{helmTemplate: "existingSecret is not set", helmUpgrade: "restore it from your backup"} {
+		if _, err := command.templates(t, "holdfast", values(t, "")); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v, want %q", err, want)
+		}
+		all := values(t, "testdata/full.yaml")
+		if r := command.render(t, all); len(r.secrets) > 0 || !reflect.DeepEqual(r, command.render(t, all)) {
+			t.Error("with existingSecret, the chart renders a Secret or random values")
+		}
 	}
 }
 

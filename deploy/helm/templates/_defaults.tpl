@@ -12,13 +12,18 @@ drives: {count: 1, size: 100Gi, storageClass: ""}
 metadataDrives: {count: 0, size: 20Gi, storageClass: ""}
 existingSecret: ""
 settings: {}
+bootstrap: {}
 domains: []
+ingress: {enabled: false, className: "", tlsSecret: "", annotations: {}}
+httpRoute: {parentRefs: []}
 service: {type: ClusterIP, port: 9000, annotations: {}}
 tls: {secret: "", issuer: {name: "", kind: Issuer}, dnsNames: []}
 serviceAccountSignIn: false
 shutdownDelay: 10
 drainTimeout: 20
-updateStrategy: OnDelete
+updateStrategy: ""
+rejectManualScaleDown: false
+tools: {image: "", resources: {requests: {cpu: 10m, memory: 64Mi}}}
 podDisruptionBudget: {maxUnavailable: 1}
 networkPolicy: {enabled: true, otherNodes: []}
 onePodPerMachine: false

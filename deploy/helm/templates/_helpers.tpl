@@ -29,12 +29,18 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if .Values.tls.secret }}{{ .Values.tls.secret }}{{ else if .Values.tls.issuer.name }}{{ .Release.Name }}-tls{{ end }}
 {{- end }}
 
+{{- /* The domains and their bucket subdomains. */ -}}
+{{- define "holdfast.hosts" -}}
+{{- $hosts := list -}}
+{{- range .Values.domains }}{{ $hosts = concat $hosts (list . (printf "*.%s" .)) }}{{ end -}}
+{{ $hosts | toJson }}
+{{- end }}
+
 {{- /* DNS names for the cert-manager certificate. */ -}}
 {{- define "holdfast.dnsNames" -}}
 {{- $names := .Values.tls.dnsNames -}}
 {{- if not $names -}}
-{{- $names = include "holdfast.serviceNames" . | fromJsonArray -}}
-{{- range .Values.domains }}{{ $names = append (append $names .) (printf "*.%s" .) }}{{ end -}}
+{{- $names = concat (include "holdfast.serviceNames" . | fromJsonArray) (include "holdfast.hosts" . | fromJsonArray) -}}
 {{- end -}}
 {{ $names | toJson }}
 {{- end }}
@@ -66,6 +72,47 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ toYaml $config }}
 {{- end }}
 
+{{- /* Not empty if Helm can read from Kubernetes. Even an empty list is then a non-empty object. */ -}}
+{{- define "holdfast.online" -}}
+{{- if lookup "v1" "Service" .Release.Namespace "" }}true{{ end }}
+{{- end }}
+
+{{- /*
+The update strategy. The default is WhenSafe for a new release and for a release that already uses
+it. Otherwise it is OnDelete, also without access to Kubernetes, where every release looks new.
+*/ -}}
+{{- define "holdfast.updateStrategy" -}}
+{{- if .Values.updateStrategy -}}
+{{ .Values.updateStrategy }}
+{{- else -}}
+{{- $config := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name -}}
+{{- $new := and (not $config) .Release.IsInstall (include "holdfast.online" .) (le (int .Values.podDisruptionBudget.maxUnavailable) 1) -}}
+{{- if or $new (eq (dig "metadata" "annotations" "update-strategy" "" $config) "WhenSafe") }}WhenSafe{{ else }}OnDelete{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- /* Not empty if the release has a guard pod; see guard.yaml. */ -}}
+{{- define "holdfast.hasGuard" -}}
+{{- if and (eq (include "holdfast.updateStrategy" .) "WhenSafe") (gt (int .Values.replicas) 1) }}true{{ end }}
+{{- end }}
+
+{{- /*
+JSON with the bootstrap file in "file", in which each secret_key_from has become a secret_key_file.
+"secrets" maps the relative paths of these files to their sources.
+*/ -}}
+{{- define "holdfast.bootstrap" -}}
+{{- $file := deepCopy .Values.bootstrap -}}
+{{- $secrets := dict -}}
+{{- range $user := $file.users -}}
+{{- range $key := (default dict $user).access_keys -}}
+{{- $path := printf "keys/%s/%s" $key.secret_key_from.name $key.secret_key_from.key -}}
+{{- $_ := set $secrets $path $key.secret_key_from -}}
+{{- $_ := set (unset $key "secret_key_from") "secret_key_file" (print "/etc/holdfast/bootstrap/" $path) -}}
+{{- end -}}
+{{- end -}}
+{{ dict "file" $file "secrets" $secrets | toJson }}
+{{- end }}
+
 {{- /* Rejects invalid combinations of values that the schema cannot detect. */ -}}
 {{- define "holdfast.check" -}}
 {{- $drives := mul .Values.replicas .Values.drives.count -}}
@@ -75,4 +122,10 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if eq (int $drives) 2 }}{{ fail "drives.count is 2 with one replica: losing one of two drives would stop the server; use 1, or at least 3" }}{{ end -}}
 {{- if and .Values.serviceAccountSignIn (index .Values.settings "oidc-ca") }}{{ fail "serviceAccountSignIn and settings.oidc-ca are both set: the server accepts only one CA file; disable serviceAccountSignIn and add the Kubernetes CA to your file" }}{{ end -}}
 {{- if and .Values.tls.secret .Values.tls.issuer.name }}{{ fail "tls.secret and tls.issuer.name are both set: choose one" }}{{ end -}}
+{{- if and .Values.bootstrap .Values.settings.bootstrap }}{{ fail "bootstrap and settings.bootstrap are both set: choose one" }}{{ end -}}
+{{- if and (include "holdfast.hasGuard" .) (gt (int .Values.podDisruptionBudget.maxUnavailable) 1) }}{{ fail "podDisruptionBudget.maxUnavailable must be 0 or 1 with updateStrategy WhenSafe, which checks only that one node can stop" }}{{ end -}}
+{{- if or .Values.ingress.enabled .Values.httpRoute.parentRefs -}}
+{{- if not .Values.domains }}{{ fail "domains is empty: ingress and httpRoute need a host name, such as s3.example.com" }}{{ end -}}
+{{- if not (index .Values.settings "trusted-proxy") }}{{ fail "settings.trusted-proxy is not set: the server would reject SSE-C requests that arrive through ingress or httpRoute; set it to the addresses of the proxy, such as 10.244.0.0/16" }}{{ end -}}
+{{- end -}}
 {{- end }}

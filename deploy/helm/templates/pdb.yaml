@@ -7,7 +7,19 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "holdfast.labels" . | nindent 4 }}
 spec:
+  {{- if include "holdfast.hasGuard" . }}
+  # The guard counts as one more pod. While it is not ready, no ready pod can be evicted.
+  minAvailable: {{ sub (add1 .Values.replicas) .Values.podDisruptionBudget.maxUnavailable }}
+  # Otherwise the unready guard would block the drain of a machine whose storage pod has just left.
+  unhealthyPodEvictionPolicy: AlwaysAllow
+  selector:
+    matchLabels:
+      app.kubernetes.io/instance: {{ .Release.Name | quote }}
+    matchExpressions:
+      - {key: app.kubernetes.io/name, operator: In, values: [holdfast, holdfast-guard]}
+  {{- else }}
   maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   selector:
     matchLabels: {{- include "holdfast.selector" . | nindent 6 }}
+  {{- end }}
 {{- end }}

@@ -6,6 +6,13 @@
 {{- if and $there (not (hasKey (default dict $there.data) $key)) }}{{ fail (printf "existingSecret: the Secret %s lacks the key %s" $.Values.existingSecret $key) }}{{ end }}
 {{- end }}
 {{- else }}
+{{- if not $there }}
+{{- if not (include "holdfast.online" .) }}
+{{- fail (printf "existingSecret is not set: without access to Kubernetes, as in \"helm template\", the chart would generate new secrets, which could replace the secrets of a running installation. Create a Secret and set existingSecret (docs/kubernetes.md). If the Secret %s exists, copy it to another name instead. For a preview, use --dry-run=server" .Release.Name) }}
+{{- else if .Release.IsUpgrade }}
+{{- fail (printf "the Secret %s does not exist, and new secrets would not match the stored data: restore it from your backup, or set existingSecret" .Release.Name) }}
+{{- end }}
+{{- end }}
 apiVersion: v1
 kind: Secret
 metadata:
@@ -14,8 +21,7 @@ metadata:
   annotations:
     # Without this Secret, data encrypted with server-managed keys cannot be recovered.
     helm.sh/resource-policy: keep
-# Tools that render the chart without cluster access generate new secrets each time. Marking the
-# Secret immutable makes Kubernetes reject them.
+# Kubernetes rejects the other secrets in the output of a dry run, or of an older chart.
 immutable: true
 data:
 {{- if $there }}

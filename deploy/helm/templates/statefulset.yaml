@@ -1,17 +1,24 @@
 {{- include "holdfast.values" . }}
-{{- $tls := include "holdfast.tlsSecret" . }}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ .Release.Name }}
   labels: {{- include "holdfast.labels" . | nindent 4 }}
+  annotations:
+    checksum/spec: {{ include "holdfast.statefulSetSpec" . | sha256sum | quote }}
+{{ include "holdfast.statefulSetSpec" . }}
+
+{{- define "holdfast.statefulSetSpec" }}
+{{- $tls := include "holdfast.tlsSecret" . }}
+{{- $strategy := include "holdfast.updateStrategy" . -}}
 spec:
   replicas: {{ .Values.replicas }}
   serviceName: {{ .Release.Name }}-peers
   podManagementPolicy: Parallel # a node cannot become ready without its peers
   updateStrategy:
-    type: {{ .Values.updateStrategy }}
-  {{- if eq .Values.updateStrategy "RollingUpdate" }}
+    {{- /* With WhenSafe, the guard deletes the pods. A single pod has no other node to wait for. */}}
+    type: {{ if or (eq $strategy "OnDelete") (include "holdfast.hasGuard" .) }}OnDelete{{ else }}RollingUpdate{{ end }}
+  {{- if eq $strategy "RollingUpdate" }}
   minReadySeconds: 30 # gives repair time to catch up
   {{- end }}
   selector:
@@ -21,6 +28,9 @@ spec:
       labels: {{- include "holdfast.selector" . | nindent 8 }}
       annotations:
         checksum/config: {{ include "holdfast.config" . | sha256sum }}
+        {{- if .Values.bootstrap }}
+        checksum/bootstrap: {{ .Values.bootstrap | toJson | sha256sum | quote }}
+        {{- end }}
         {{- with .Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -29,19 +39,7 @@ spec:
       enableServiceLinks: false # a service named holdfast would set HOLDFAST_ variables
       # Allow extra time to close the drives and databases after the last request.
       terminationGracePeriodSeconds: {{ add .Values.shutdownDelay .Values.drainTimeout 40 }}
-      securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- with .Values.imagePullSecrets }}
-      imagePullSecrets: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.priorityClassName }}
-      priorityClassName: {{ . }}
-      {{- end }}
-      {{- with .Values.nodeSelector }}
-      nodeSelector: {{- toYaml . | nindent 8 }}
-      {{- end }}
-      {{- with .Values.tolerations }}
-      tolerations: {{- toYaml . | nindent 8 }}
-      {{- end }}
+      {{- include "holdfast.podSettings" . | nindent 6 }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -89,6 +87,10 @@ spec:
             # "holdfast admin" also uses these variables when run with kubectl exec.
             - name: HOLDFAST_CREDENTIALS_FILE
               value: /etc/holdfast/secrets/credentials
+            {{- if .Values.bootstrap }}
+            - name: HOLDFAST_BOOTSTRAP
+              value: /etc/holdfast/bootstrap/bootstrap.yaml
+            {{- end }}
             {{- with .Values.settings.region }}
             - name: HOLDFAST_REGION
               value: {{ . | quote }}
@@ -118,10 +120,7 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 2
           resources: {{- toYaml .Values.resources | nindent 12 }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
+          {{- include "holdfast.containerSecurity" . | nindent 10 }}
           volumeMounts:
             - {name: config, mountPath: /etc/holdfast/holdfast.yaml, subPath: holdfast.yaml, readOnly: true}
             - {name: secrets, mountPath: /etc/holdfast/secrets, readOnly: true}
@@ -130,6 +129,9 @@ spec:
             {{- end }}
             {{- if .Values.serviceAccountSignIn }}
             - {name: kubernetes, mountPath: /etc/holdfast/kubernetes, readOnly: true}
+            {{- end }}
+            {{- if .Values.bootstrap }}
+            - {name: bootstrap, mountPath: /etc/holdfast/bootstrap, readOnly: true}
             {{- end }}
             - {name: certs, mountPath: /data/certs}
             {{- range $n := untilStep 1 (int .Values.drives.count | add1 | int) 1 }}
@@ -152,6 +154,23 @@ spec:
         # Kubernetes publishes the CA of its API server in every namespace.
         - name: kubernetes
           configMap: {name: kube-root-ca.crt}
+        {{- end }}
+        {{- if .Values.bootstrap }}
+        # A missing Secret must not stop a node. The server reports the key, and retries.
+        - name: bootstrap
+          projected:
+            defaultMode: 0440
+            sources:
+              - configMap:
+                  name: {{ .Release.Name | quote }}
+                  optional: true
+                  items: [{key: bootstrap.yaml, path: bootstrap.yaml}]
+              {{- range $path, $from := (include "holdfast.bootstrap" . | fromJson).secrets }}
+              - secret:
+                  name: {{ $from.name | quote }}
+                  optional: true
+                  items: [{key: {{ $from.key | quote }}, path: {{ $path | quote }}}]
+              {{- end }}
         {{- end }}
         # Certificates are derived from the cluster's keys, so a new pod issues its own under the
         # same CA.
@@ -182,3 +201,4 @@ spec:
           requests:
             storage: {{ $.Values.metadataDrives.size }}
     {{- end }}
+{{- end }}

@@ -1,0 +1,25 @@
+// Package kubecmd implements the "holdfast kubernetes" commands, which the Helm chart runs in place
+// of shell scripts, because the image has no shell. Each command exits when its task is complete,
+// and keeps no state, so Kubernetes can interrupt and repeat it at any time.
+//
+// The commands use only the admin routes of release 0.4.0, because they run before the pods are
+// upgraded. A pod and its Holdfast node have the same name.
+package kubecmd
+
+import (
+	"github.com/spf13/cobra"
+
+	"holdfast/cli/cmdline"
+	"holdfast/cli/session"
+)
+
+// NewKubernetesCmd returns the "kubernetes" command group.
+func NewKubernetesCmd() *cobra.Command {
+	cmd := cmdline.Group("kubernetes", "Support the Helm chart",
+		`Runs in the pods of the Helm chart. The connection settings are the same as for "holdfast admin".`,
+		"  holdfast kubernetes test")
+	cmd.Hidden = true
+	cli := session.NewCLI(cmd.PersistentFlags())
+	cmd.AddCommand(newRestartCmd(cli), newCheckScaleCmd(cli), newTestCmd(cli))
+	return cmd
+}

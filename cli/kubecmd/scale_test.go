@@ -1,0 +1,48 @@
+package kubecmd
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"holdfast/cluster/operations"
+)
+
+func TestCheckScaleRejectsUndrainedPods(t *testing.T) {
+	api := newFakeAPI("", "", "", "", "").connect(t)
+	for _, c := range []struct {
+		state         string
+		alive, needed bool
+	}{
+		{operations.StateActive, true, true}, {operations.StateActive, false, true}, {operations.StateDraining, true, true},
+		{operations.StateGone, true, true}, {operations.StateGone, false, false}, {operations.StateRetired, true, false},
+	} {
+		err := checkScale(t.Context(), api, "hf", 3, func() (operations.Status, error) {
+			return operations.Status{Drives: []operations.DriveStatus{ // hf-4 has never joined
+				{NodeName: "hf-2", State: operations.StateActive},
+				{NodeName: "hf-3", State: operations.StateRetired}, {NodeName: "hf-3", State: c.state, Alive: c.alive},
+			}}, nil
+		})
+		const want = "Drain them first:\nkubectl -n storage exec hf-0 -- /holdfast admin node drain hf-3 --wait"
+		if err != nil != c.needed || err != nil && !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("%+v: %v", c, err)
+		}
+	}
+}
+
+func TestCheckScaleNeedsClusterOnlyToRemovePods(t *testing.T) {
+	api := newFakeAPI("", "", "", "").connect(t)
+	unreachable := func() (operations.Status, error) { return operations.Status{}, errors.New("connection refused") }
+	for name, replicas := range map[string]int{"hf": 4, "not-installed": 1} {
+		if err := checkScale(t.Context(), api, name, replicas, unreachable); err != nil {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+	if err := checkScale(t.Context(), api, "hf", 3, unreachable); err == nil || !strings.Contains(err.Error(), "connection refused") {
+		t.Errorf("without a status: %v", err)
+	}
+	api.namespace = "other"
+	if err := checkScale(t.Context(), api, "hf", 4, unreachable); err == nil || !strings.Contains(err.Error(), "the role does not allow it") {
+		t.Errorf("without access to the StatefulSet: %v", err)
+	}
+}

@@ -1,0 +1,70 @@
+{{- include "holdfast.values" . }}
+{{- /*
+A hook that rejects the removal of pods that hold data. A rollback and "helm template" cannot look up
+the current number of pods, so with WhenSafe the hook always runs.
+*/ -}}
+{{- $events := "" }}
+{{- if eq (include "holdfast.updateStrategy" .) "WhenSafe" }}
+{{- $events = "pre-upgrade,pre-rollback" }}
+{{- else if lt (int .Values.replicas) (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 | int) }}
+{{- $events = "pre-upgrade" }}
+{{- end }}
+{{- if $events }}
+{{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+{{- $tool := dict "root" . "name" "scale" "api" true "annotations" $hook }}
+{{ include "holdfast.toolAccount" $tool }}
+---
+apiVersion: batch/v1
+kind: Job
+metadata:
+  name: {{ .Release.Name }}-scale
+  labels: {{- include "holdfast.toolLabels" $tool | nindent 4 }}
+  annotations:
+    {{- toYaml $hook | nindent 4 }}
+    helm.sh/hook-weight: "1" # after its service account
+    helm.sh/hook-output-log-policy: hook-failed
+spec:
+  backoffLimit: 0
+  ttlSecondsAfterFinished: 3600
+  template:
+    metadata:
+      labels: {{- include "holdfast.toolLabels" $tool | nindent 8 }}
+    spec:
+      restartPolicy: Never
+      {{- include "holdfast.toolPod" $tool | nindent 6 }}
+      containers:
+        - name: check
+          command: [/holdfast, kubernetes, check-scale, {{ .Release.Name | quote }}, --replicas={{ .Values.replicas }}]
+          {{- include "holdfast.toolContainer" $tool | nindent 10 }}
+{{- end }}
+{{- if .Values.rejectManualScaleDown }}
+{{- $name := printf "%s.%s.holdfast-scale" .Release.Name .Release.Namespace }}
+---
+# Helm does not use the scale subresource. Stopping all pods is allowed, because it moves no data.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: {{ $name }}
+  labels: {{- include "holdfast.labels" . | nindent 4 }}
+spec:
+  matchConstraints:
+    namespaceSelector:
+      matchLabels: {kubernetes.io/metadata.name: {{ .Release.Namespace | quote }}}
+    resourceRules:
+      - {apiGroups: [apps], apiVersions: [v1], operations: [UPDATE], resources: [statefulsets/scale], resourceNames: [{{ .Release.Name | quote }}]}
+  validations:
+    - expression: "!has(object.spec.replicas) || object.spec.replicas == 0 || object.spec.replicas >= {{ .Values.replicas }}"
+      message: >-
+        the pods to remove may hold data. Drain each of them, as in
+        "kubectl -n {{ .Release.Namespace }} exec {{ .Release.Name }}-0 -- /holdfast admin node drain {{ .Release.Name }}-{{ sub .Values.replicas 1 }} --wait",
+        and then lower replicas in the Helm values
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: {{ $name }}
+  labels: {{- include "holdfast.labels" . | nindent 4 }}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+{{- end }}
