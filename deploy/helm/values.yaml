@@ -1,4 +1,7 @@
 # Default values for the Holdfast chart. See docs/kubernetes.md for how to run a cluster.
+#
+# Setting an option to null selects its default. The exceptions are resources, podSecurityContext,
+# onePodPerMachine and monitoring.dashboard.labels, for which null removes the default.
 
 # Required. The image that you built and pushed, including its tag.
 image: ""
@@ -136,7 +139,11 @@ monitoring:
     enabled: false
     labels: {}
     interval: 30s
-    tlsConfig: {}             # by default, the CA comes from the ConfigMap RELEASE-ca or the certificate's Secret
+    # By default, the CA comes from the ConfigMap RELEASE-ca. With tls.secret or tls.issuer, Prometheus
+    # expects the first of tls.dnsNames, or else the service name. It trusts the Secret's ca.crt if Helm
+    # finds that key, which "helm template" cannot. Otherwise it trusts the chain in tls.crt, and
+    # scrapes can fail briefly after a renewal.
+    tlsConfig: {}
   rules:
     enabled: false
     labels: {}
