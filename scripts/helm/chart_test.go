@@ -170,16 +170,15 @@ func settings(t *testing.T, r *release) map[string]any {
 	return config
 }
 
-// TestSettingsAreKnown checks that every rendered setting appears in the packages' sample
-// configuration file.
+// TestSettingsAreKnown checks that every rendered setting appears in the generated reference.
 func TestSettingsAreKnown(t *testing.T) {
-	known, err := os.ReadFile("../../deploy/package/holdfast.yaml")
+	known, err := os.ReadFile("../../docs/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range valueFiles(t) {
 		for name := range settings(t, render(t, values(t, file))) {
-			if name != "scheme" && !regexp.MustCompile(`(?m)^#?`+name+`:`).Match(known) {
+			if !strings.Contains(string(known), "\n| `"+name+"` |") {
 				t.Errorf("%s: the server has no setting %s", file, name)
 			}
 		}
