@@ -88,11 +88,11 @@ func (f *filler) fill(ctx context.Context, total int) (stats fillStats, err erro
 			return stats, err
 		}
 	}
-	err = f.withEngine(ctx, func(engine *object.Engine) error {
+	err = f.withServer(ctx, func(r server.Ready) error {
 		began, cpu, from := time.Now(), selfCPU(), have
 		for have < total {
 			next := min(have+checkpointInterval, total)
-			if err := f.writeObjects(ctx, engine, have, next); err != nil {
+			if err := f.writeObjects(ctx, r.Engine, have, next); err != nil {
 				return err
 			}
 			have = next
@@ -152,8 +152,8 @@ func (f *filler) objectBody(n int) []byte {
 	return b
 }
 
-// withEngine runs a server in this process and calls fn with the server's object engine.
-func (f *filler) withEngine(ctx context.Context, fn func(*object.Engine) error) error {
+// withServer runs a server in this process and calls fn once it is ready.
+func (f *filler) withServer(ctx context.Context, fn func(server.Ready) error) error {
 	root, err := secret.NewRoot(solo.User, solo.Password)
 	if err != nil {
 		return err
@@ -179,7 +179,7 @@ func (f *filler) withEngine(ctx context.Context, fn func(*object.Engine) error) 
 	err = server.Run(ctx, cfg, func(r server.Ready) error {
 		work.Go(func() {
 			defer stop()
-			failed = fn(r.Engine)
+			failed = fn(r)
 		})
 		return nil
 	})

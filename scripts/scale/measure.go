@@ -41,6 +41,7 @@ func steps() []step {
 		{"get", (*benchmark).measureGet}, {"stat", (*benchmark).measureStat}, {"put", (*benchmark).measurePut}, {"list", (*benchmark).measureList},
 		{"delete", (*benchmark).measureDelete}, {"start", (*benchmark).measureRestart}, {"crash", (*benchmark).measureCrashRecovery}, {"repair", (*benchmark).measureRepair},
 		{"walk", (*benchmark).measureLifecycle}, {"import", (*benchmark).measureImport}, {"replicate", (*benchmark).measureReplication}, {"room", (*benchmark).measureSpace},
+		{"switch", (*benchmark).measureSwitch}, {"overflow", (*benchmark).measureOverflows},
 	}
 }
 

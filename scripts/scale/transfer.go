@@ -25,14 +25,7 @@ const (
 // copySampleSize objects.
 func (b *benchmark) measureImport(ctx context.Context) error {
 	return b.withSecondServer(ctx, func(other *solo.Server) error {
-		root := filepath.Join(other.Dir, "root.env")
-		if err := os.WriteFile(root, []byte("AWS_ACCESS_KEY_ID="+solo.User+"\nAWS_SECRET_ACCESS_KEY="+solo.Password+"\n"), 0o600); err != nil {
-			return err
-		}
-		if _, err := other.Admin(ctx, "import", "source", "add", "old", "--url", b.Client.EndpointURL().String(), "--credentials-file", root, "--ca", b.CAFile()); err != nil {
-			return err
-		}
-		if _, err := other.Admin(ctx, "import", "start", "old", bucket); err != nil {
+		if err := startImport(ctx, b.Server, other, b.Client.EndpointURL().String()); err != nil {
 			return err
 		}
 		return b.measureCopyProgress(ctx, other, "import by another server")
@@ -42,30 +35,7 @@ func (b *benchmark) measureImport(ctx context.Context) error {
 // measureReplication measures the replication of existing objects to a second server.
 func (b *benchmark) measureReplication(ctx context.Context) error {
 	err := b.withSecondServer(ctx, func(other *solo.Server) error {
-		if err := errors.Join(other.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}), other.Client.EnableVersioning(ctx, bucket)); err != nil {
-			return err
-		}
-		credentials, err := other.Admin(ctx, "replication", "source", "add", "scale", "--buckets", bucket)
-		if err != nil {
-			return err
-		}
-		file := filepath.Join(other.Dir, "source.env")
-		if err := os.WriteFile(file, credentials, 0o600); err != nil {
-			return err
-		}
-		if _, err := b.Admin(ctx, "replication", "target", "add", "other", "--url", other.Client.EndpointURL().String(), "--target-credentials", file, "--target-ca", other.CAFile()); err != nil {
-			return err
-		}
-		if err := b.Client.EnableVersioning(ctx, bucket); err != nil {
-			return err
-		}
-		rules := replication.Config{Role: "arn:aws:iam::000000000000:role/replication", Rules: []replication.Rule{{
-			ID: "all", Priority: 1, Status: replication.Enabled,
-			DeleteMarkerReplication:   replication.DeleteMarkerReplication{Status: replication.Disabled},
-			ExistingObjectReplication: replication.ExistingObjectReplication{Status: replication.Enabled},
-			Destination:               replication.Destination{Bucket: "arn:aws:s3::other:" + bucket},
-		}}}
-		if err := b.Client.SetBucketReplication(ctx, bucket, rules); err != nil {
+		if err := startReplication(ctx, b.Server, other, other.Client.EndpointURL().String()); err != nil {
 			return err
 		}
 		if err := b.measureCopyProgress(ctx, other, "replication of existing objects"); err != nil {
@@ -80,6 +50,47 @@ func (b *benchmark) measureReplication(ctx context.Context) error {
 		return err
 	}
 	return b.waitIdle(ctx)
+}
+
+// startImport makes the other server import the bucket from source, which it reaches at url.
+func startImport(ctx context.Context, source, other *solo.Server, url string, flags ...string) error {
+	root := filepath.Join(other.Dir, "root.env")
+	if err := os.WriteFile(root, []byte("AWS_ACCESS_KEY_ID="+solo.User+"\nAWS_SECRET_ACCESS_KEY="+solo.Password+"\n"), 0o600); err != nil {
+		return err
+	}
+	if _, err := other.Admin(ctx, "import", "source", "add", "old", "--url", url, "--credentials-file", root, "--ca", source.CAFile()); err != nil {
+		return err
+	}
+	_, err := other.Admin(ctx, append([]string{"import", "start", "old", bucket}, flags...)...)
+	return err
+}
+
+// startReplication makes source replicate the bucket to the other server, which it reaches at url.
+func startReplication(ctx context.Context, source, other *solo.Server, url string) error {
+	if err := errors.Join(other.Client.MakeBucket(ctx, bucket, minio.MakeBucketOptions{}), other.Client.EnableVersioning(ctx, bucket)); err != nil {
+		return err
+	}
+	credentials, err := other.Admin(ctx, "replication", "source", "add", "scale", "--buckets", bucket)
+	if err != nil {
+		return err
+	}
+	file := filepath.Join(other.Dir, "source.env")
+	if err := os.WriteFile(file, credentials, 0o600); err != nil {
+		return err
+	}
+	if _, err := source.Admin(ctx, "replication", "target", "add", "other", "--url", url, "--target-credentials", file, "--target-ca", other.CAFile()); err != nil {
+		return err
+	}
+	if err := source.Client.EnableVersioning(ctx, bucket); err != nil {
+		return err
+	}
+	rules := replication.Config{Role: "arn:aws:iam::000000000000:role/replication", Rules: []replication.Rule{{
+		ID: "all", Priority: 1, Status: replication.Enabled,
+		DeleteMarkerReplication:   replication.DeleteMarkerReplication{Status: replication.Enabled},
+		ExistingObjectReplication: replication.ExistingObjectReplication{Status: replication.Enabled},
+		Destination:               replication.Destination{Bucket: "arn:aws:s3::other:" + bucket},
+	}}}
+	return source.Client.SetBucketReplication(ctx, bucket, rules)
 }
 
 // withSecondServer starts a temporary second server, calls fn, and then stops the server and
