@@ -25,7 +25,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -101,6 +101,12 @@ $(LINT):
 # namespaces. scripts/helm/go.mod pins the versions of Helm and Kubernetes.
 helm:
 	go -C scripts/helm test -count 1 -gcflags 'all=-N -l' .
+
+# Starts a real Kubernetes cluster on this machine, and installs, upgrades, drains and scales the Helm
+# chart under load. No tier includes it, because it needs root, cgroup v1 and the programs of
+# Kubernetes. To run some steps only: make kubernetes ONLY=evict,scale
+kubernetes:
+	go run ./scripts/kubernetes $(if $(ONLY),--only $(ONLY))
 
 # Runs real S3 clients against a fresh server. Set MC=/path/to/mc to include mc.
 clients:
