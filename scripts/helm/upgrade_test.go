@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	apps "k8s.io/api/apps/v1"
+	core "k8s.io/api/core/v1"
 	meta "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -126,4 +127,14 @@ func TestScaleIsCheckedBeforePodsAreRemoved(t *testing.T) {
 			t.Errorf("%s: the hook runs for %q, want %q", name, got, c.want)
 		}
 	}
+}
+
+func TestReinstallWithFewerPodsIsRejected(t *testing.T) {
+	claim := &core.PersistentVolumeClaim{ObjectMeta: meta.ObjectMeta{Name: "drive1-holdfast-4", Namespace: "storage"}}
+	if _, err := templates(t, "holdfast", values(t, ""), claim); err == nil || !strings.Contains(err.Error(), "previous number of pods") {
+		t.Errorf("with 4 of 5 pods: %v", err)
+	}
+	render(t, values(t, "", "replicas=5"), claim)
+	// After a drain, the claim may remain.
+	helmUpgrade.render(t, values(t, ""), append(installedByOldChart(t), claim)...)
 }

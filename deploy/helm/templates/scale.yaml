@@ -3,10 +3,16 @@
 A hook that rejects the removal of pods that hold data. A rollback and "helm template" cannot look up
 the current number of pods, so with WhenSafe the hook always runs.
 */ -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
+{{- $claim := printf "drive1-%s-%d" .Release.Name (int .Values.replicas) }}
+{{- /* Without a StatefulSet, as after an uninstall, only the claims show the previous number of pods. */}}
+{{- if and (not $set) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
+{{- fail (printf "replicas is %d, but the claim %s of another pod exists and may hold data: set replicas to the previous number of pods. If that pod was drained, delete its claims: kubectl -n %s delete pvc %s" (int .Values.replicas) $claim .Release.Namespace $claim) }}
+{{- end }}
 {{- $events := "" }}
 {{- if eq (include "holdfast.updateStrategy" .) "WhenSafe" }}
 {{- $events = "pre-upgrade,pre-rollback" }}
-{{- else if lt (int .Values.replicas) (lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name | dig "spec" "replicas" 0 | int) }}
+{{- else if lt (int .Values.replicas) (dig "spec" "replicas" 0 $set | int) }}
 {{- $events = "pre-upgrade" }}
 {{- end }}
 {{- if $events }}
