@@ -13,6 +13,7 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/session"
 	"holdfast/cluster/operations"
+	"holdfast/internal/plaintext"
 )
 
 func newCheckScaleCmd(cli *session.CLI) *cobra.Command {
@@ -61,7 +62,8 @@ func checkScale(ctx context.Context, api *apiServer, name string, replicas int, 
 	var commands []string
 	for ordinal := set.Spec.Replicas - 1; ordinal >= replicas; ordinal-- {
 		if node := podName(name, ordinal); holdsData(&st, node) {
-			commands = append(commands, fmt.Sprintf("kubectl -n %s exec %s -- /holdfast admin node drain %s --wait", api.namespace, podName(name, 0), node))
+			commands = append(commands, fmt.Sprintf("kubectl -n %s exec %s -- /holdfast admin node drain %s --wait",
+				plaintext.ShellWord(api.namespace, "NAMESPACE"), plaintext.ShellWord(podName(name, 0), "POD"), plaintext.ShellWord(node, "NODE")))
 		}
 	}
 	if len(commands) > 0 {
