@@ -22,9 +22,9 @@ const (
 	printRoot   = "kubectl get secret %s --output jsonpath='{.data.credentials}' | base64 -d | cut -d= -f2"
 )
 
-// holdTime is how long a step checks that Kubernetes waits. It covers several periods of the probes
-// and of the retries of kubectl drain.
-const holdTime = 30 * time.Second
+// holdTime is how long a step checks that Kubernetes waits. It exceeds the 30 seconds that a plain
+// RollingUpdate pauses, and several periods of the probes and of the retries of kubectl drain.
+const holdTime = 45 * time.Second
 
 // installWithClient installs four pods of the current or the previous release, and starts a client.
 func (r *release) installWithClient(ctx context.Context, previous bool) {
