@@ -7,8 +7,11 @@
 package kubecmd
 
 import (
+	"context"
+
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/session"
 )
@@ -22,4 +25,16 @@ func NewKubernetesCmd() *cobra.Command {
 	cli := session.NewCLI(cmd.PersistentFlags())
 	cmd.AddCommand(newRestartCmd(cli), newCheckScaleCmd(cli), newTestCmd(cli))
 	return cmd
+}
+
+// newQuery returns a function that calls an admin endpoint. Each call reads the credentials again and
+// opens a new connection, so that a retry can reach another pod behind the Service.
+func newQuery[T any](cli *session.CLI, cmd *cobra.Command, e admin.Endpoint[admin.None, T]) func() (T, error) {
+	return func() (response T, err error) {
+		err = cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) (err error) {
+			response, err = e.Call(ctx, s.Client, admin.None{})
+			return err
+		})(cmd, nil)
+		return response, err
+	}
 }

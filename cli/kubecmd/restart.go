@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -22,6 +24,11 @@ const (
 	checksumAnnotation = "checksum/spec"
 	// revisionLabel is the label in which Kubernetes stores the revision of a pod's template.
 	revisionLabel = "controller-revision-hash"
+	// pollInterval is the time between the steps of a rollout.
+	pollInterval = 2 * time.Second
+
+	bypassAdvice = "Evictions are blocked until all pods are up to date and ready. If a wait cannot end, delete the outdated pods " +
+		"yourself, or set updateStrategy=OnDelete. Both bypass the safety check."
 )
 
 func newRestartCmd(cli *session.CLI) *cobra.Command {
@@ -36,31 +43,41 @@ and ready.`,
 	}
 	checksum := cmd.Flags().String("checksum", "", "wait until the StatefulSet's annotation "+checksumAnnotation+" has this `value`")
 	cmdline.RequireFlags(cmd, "checksum")
-	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		api, err := newAPIServer(serviceAccountDir)
 		if err != nil {
 			return err
 		}
-		r := rollout{api: api, name: args[0], checksum: *checksum, status: func(ctx context.Context) (operations.Upgrade, error) {
-			return admin.GetUpgrade.Call(ctx, s.Client, admin.None{})
-		}}
+		ctx, out := cmd.Context(), cmd.OutOrStdout()
+		r := rollout{api: api, name: args[0], checksum: *checksum, status: newQuery(cli, cmd, admin.GetUpgrade)}
+		fmt.Fprintln(out, bypassAdvice)
 		// There is no time limit, because a repair can take days. Helm has a separate timeout.
 		for last := ""; ; {
 			message, done, err := r.step(ctx)
 			if err != nil {
-				message = err.Error() + "; will retry"
+				message = describeError(err)
 			}
 			if message != last {
-				fmt.Fprintln(s.Out, display.Printable(message))
+				fmt.Fprintln(out, display.Printable(message))
 			}
 			if last = message; done {
 				return nil
 			}
-			if wait.Sleep(ctx, s.Interval) != nil {
+			if wait.Sleep(ctx, pollInterval) != nil {
 				return errors.New("interrupted before all pods were up to date and ready; run the command again to continue")
 			}
 		}
-	})
+	}
+	return cmd
+}
+
+// describeError returns the message for a failed step.
+func describeError(err error) string {
+	if e, ok := errors.AsType[*session.APIError](err); ok && (e.Status == http.StatusForbidden || e.Status == http.StatusBadRequest) {
+		return err.Error() + `; will retry. Outdated pods reject a new root password or region. If no pod has been replaced yet, ` +
+			`run "holdfast admin upgrade status" in one pod, and delete that pod when the command succeeds`
+	}
+	return err.Error() + "; will retry"
 }
 
 // rollout replaces the outdated pods of a StatefulSet whose update strategy is OnDelete.
@@ -68,7 +85,7 @@ type rollout struct {
 	api      *apiServer
 	name     string
 	checksum string // identifies the StatefulSet to wait for, because Helm may update it after this command starts
-	status   func(context.Context) (operations.Upgrade, error)
+	status   func() (operations.Upgrade, error)
 }
 
 // step deletes at most one pod. It returns a description of its action or of the reason to wait, and
@@ -89,7 +106,7 @@ func (r *rollout) step(ctx context.Context) (message string, done bool, err erro
 	}
 	switch {
 	case len(unready) > 0:
-		p, err := r.findOfflinePod(ctx, unready, revision)
+		p, err := r.findOfflinePod(unready, revision)
 		if err != nil || p == nil {
 			return "waiting for " + unready[0].Metadata.Name + " to become ready", false, err
 		}
@@ -97,7 +114,7 @@ func (r *rollout) step(ctx context.Context) (message string, done bool, err erro
 	case len(outdated) == 0:
 		return "all pods are up to date and ready", true, nil
 	}
-	u, err := r.status(ctx)
+	u, err := r.status()
 	if err != nil {
 		return "", false, err
 	}
@@ -123,7 +140,7 @@ func (r *rollout) listPods(ctx context.Context) (pods []*pod, revision, reason s
 	case err != nil && !errors.Is(err, errNotFound):
 		return nil, "", "", err
 	case err != nil, set.Metadata.Annotations[checksumAnnotation] != r.checksum, set.Status.ObservedGeneration < set.Metadata.Generation:
-		return nil, "", "waiting for the StatefulSet " + r.name + " to be updated", nil
+		return nil, "", "waiting for the StatefulSet " + r.name + " to be updated; if Kubernetes rejected the update, correct the values or roll back", nil
 	case set.Status.Replicas > set.Spec.Replicas:
 		return nil, "", "waiting for the removed pods to stop", nil
 	}
@@ -146,7 +163,7 @@ func (r *rollout) listPods(ctx context.Context) (pods []*pod, revision, reason s
 // returns nil while an up-to-date pod fails to start, because the replacement might fail too.
 //
 // An unready pod is not necessarily offline: it may still serve shards and vote.
-func (r *rollout) findOfflinePod(ctx context.Context, unready []*pod, revision string) (*pod, error) {
+func (r *rollout) findOfflinePod(unready []*pod, revision string) (*pod, error) {
 	var running []*pod
 	var stopped *pod
 	for _, p := range unready {
@@ -164,7 +181,7 @@ func (r *rollout) findOfflinePod(ctx context.Context, unready []*pod, revision s
 	if stopped != nil || len(running) == 0 {
 		return stopped, nil
 	}
-	u, err := r.status(ctx)
+	u, err := r.status()
 	if err != nil {
 		return nil, err
 	}

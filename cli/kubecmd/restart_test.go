@@ -1,7 +1,6 @@
 package kubecmd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -41,7 +40,7 @@ func TestRolloutDeletesOnlyPodsThatCanStop(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			f := newFakeAPI(strings.Split(c.pods, ",")...)
-			r := rollout{api: f.connect(t), name: "hf", checksum: "sum", status: func(context.Context) (operations.Upgrade, error) {
+			r := rollout{api: f.connect(t), name: "hf", checksum: "sum", status: func() (operations.Upgrade, error) {
 				if c.status == nil {
 					return operations.Upgrade{}, errors.New("connection refused")
 				}

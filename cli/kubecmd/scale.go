@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -21,7 +22,7 @@ func newCheckScaleCmd(cli *session.CLI) *cobra.Command {
 		Use:   "check-scale STATEFULSET --replicas N",
 		Short: "Fail if a lower number of replicas would stop a pod that holds data",
 		Long: `Fails if scaling the StatefulSet to N replicas would stop a pod that has not been drained, and prints
-the commands that drain it. If no pod would stop, the command does not connect to Holdfast.`,
+the commands that drain it. If the cluster is unavailable, it fails only if N is lower than now.`,
 		Example: "  holdfast kubernetes check-scale holdfast --replicas 4",
 	}
 	replicas := cmd.Flags().Uint16("replicas", 0, "new `number` of pods")
@@ -31,51 +32,43 @@ the commands that drain it. If no pod would stop, the command does not connect t
 		if err != nil {
 			return err
 		}
-		return checkScale(cmd.Context(), api, args[0], int(*replicas), func() (st operations.Status, err error) {
-			err = cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) (err error) {
-				st, err = admin.GetStatus.Call(ctx, s.Client, admin.None{})
-				return err
-			})(cmd, nil)
-			return st, err
-		})
+		return checkScale(cmd.Context(), api, args[0], int(*replicas), newQuery(cli, cmd, admin.GetStatus))
 	}
 	return cmd
 }
 
-// checkScale returns an error unless all pods that the new number of replicas removes are drained. It
-// calls status only if there are such pods, so that an unavailable cluster blocks no other change.
+// checkScale returns an error if a pod beyond the new number of replicas holds data, even if that pod
+// has already been stopped. An unavailable cluster is an error only if the StatefulSet would shrink,
+// so that it blocks no other change.
 func checkScale(ctx context.Context, api *apiServer, name string, replicas int, status func() (operations.Status, error)) error {
+	// Argo CD also runs upgrade hooks before the first installation.
 	set, err := api.getStatefulSet(ctx, name)
-	switch {
-	case errors.Is(err, errNotFound): // Argo CD also runs upgrade hooks before the first installation
-		return nil
-	case err != nil:
+	if err != nil && !errors.Is(err, errNotFound) {
 		return err
-	case replicas >= set.Spec.Replicas:
-		return nil
 	}
-	change := fmt.Sprintf("cannot lower replicas from %d to %d", set.Spec.Replicas, replicas)
 	st, err := status()
-	if err != nil {
-		return fmt.Errorf("%s, because the cluster's status is unavailable: %w\nIf the pods hold no data, run Helm with --no-hooks", change, err)
+	if err != nil && replicas < set.Spec.Replicas {
+		return fmt.Errorf("cannot lower replicas from %d to %d, because the cluster's status is unavailable: %w\n"+
+			"If the pods hold no data, run Helm with --no-hooks", set.Spec.Replicas, replicas, err)
 	}
 	var commands []string
-	for ordinal := set.Spec.Replicas - 1; ordinal >= replicas; ordinal-- {
-		if node := podName(name, ordinal); holdsData(&st, node) {
+	for i := range st.Drives {
+		node := st.Drives[i].NodeName
+		ordinal, err := strconv.Atoi(strings.TrimPrefix(node, name+"-"))
+		if err == nil && ordinal >= replicas && node == podName(name, ordinal) && holdsData(&st.Drives[i]) {
 			commands = append(commands, fmt.Sprintf("kubectl -n %s exec %s -- /holdfast admin node drain %s --wait",
 				plaintext.ShellWord(api.namespace, "NAMESPACE"), plaintext.ShellWord(podName(name, 0), "POD"), plaintext.ShellWord(node, "NODE")))
 		}
 	}
 	if len(commands) > 0 {
-		return fmt.Errorf("%s, because the pods to remove still hold data. Drain them first:\n%s", change, strings.Join(commands, "\n"))
+		slices.Sort(commands)
+		return fmt.Errorf("cannot lower replicas to %d, because the pods to remove still hold data. Drain them first:\n%s", replicas, strings.Join(slices.Compact(commands), "\n"))
 	}
 	return nil
 }
 
-// holdsData reports whether the cluster may still need a drive of the named node. A lost drive is
-// needed only if it is reachable, as a source for the rebuild.
-func holdsData(st *operations.Status, node string) bool {
-	return slices.ContainsFunc(st.Drives, func(d operations.DriveStatus) bool {
-		return d.NodeName == node && d.State != operations.StateRetired && (d.State != operations.StateGone || d.Alive)
-	})
+// holdsData reports whether the cluster may still need a drive. Until a lost drive is retired, it may be
+// a source for the rebuild, unless it is unreachable and an operator has removed it.
+func holdsData(d *operations.DriveStatus) bool {
+	return d.State != operations.StateRetired && (d.State != operations.StateGone || !d.Removed || d.Alive)
 }

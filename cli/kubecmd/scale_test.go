@@ -9,23 +9,27 @@ import (
 )
 
 func TestCheckScaleRejectsUndrainedPods(t *testing.T) {
-	api := newFakeAPI("", "", "", "", "").connect(t)
 	for _, c := range []struct {
-		state         string
-		alive, needed bool
+		state                  string
+		alive, removed, needed bool
 	}{
-		{operations.StateActive, true, true}, {operations.StateActive, false, true}, {operations.StateDraining, true, true},
-		{operations.StateGone, true, true}, {operations.StateGone, false, false}, {operations.StateRetired, true, false},
+		{operations.StateActive, true, false, true}, {operations.StateActive, false, false, true}, {operations.StateDraining, true, false, true},
+		{operations.StateGone, true, true, true}, {operations.StateGone, false, false, true},
+		{operations.StateGone, false, true, false}, {operations.StateRetired, true, false, false},
 	} {
-		err := checkScale(t.Context(), api, "hf", 3, func() (operations.Status, error) {
-			return operations.Status{Drives: []operations.DriveStatus{ // hf-4 has never joined
-				{NodeName: "hf-2", State: operations.StateActive},
-				{NodeName: "hf-3", State: operations.StateRetired}, {NodeName: "hf-3", State: c.state, Alive: c.alive},
-			}}, nil
-		})
-		const want = "Drain them first:\nkubectl -n storage exec hf-0 -- /holdfast admin node drain hf-3 --wait"
-		if err != nil != c.needed || err != nil && !strings.HasSuffix(err.Error(), want) {
-			t.Errorf("%+v: %v", c, err)
+		// The StatefulSet may already have been scaled down, or deleted.
+		for _, f := range []*fakeAPI{newFakeAPI("", "", "", "", ""), newFakeAPI("", "", ""), {}} {
+			err := checkScale(t.Context(), f.connect(t), "hf", 3, func() (operations.Status, error) {
+				d := operations.DriveStatus{NodeName: "hf-3", State: c.state, Alive: c.alive, Removed: c.removed}
+				return operations.Status{Drives: []operations.DriveStatus{ // hf-4 has never joined
+					{NodeName: "hf-2", State: operations.StateActive}, {NodeName: "7", State: operations.StateActive},
+					{NodeName: "hf-3", State: operations.StateRetired}, d, d,
+				}}, nil
+			})
+			const want = "Drain them first:\nkubectl -n storage exec hf-0 -- /holdfast admin node drain hf-3 --wait"
+			if err != nil != c.needed || err != nil && !strings.HasSuffix(err.Error(), want) {
+				t.Errorf("%+v: %v", c, err)
+			}
 		}
 	}
 }

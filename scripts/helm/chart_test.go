@@ -214,6 +214,7 @@ func TestInvalidValuesAreRejected(t *testing.T) {
 		"podDisruptionBudget.maxUnavailable=2,updateStrategy=WhenSafe": "must be 0 or 1",
 		"bootstrap.users.a.access_keys[0].access_key=a":                "secret_key_from",
 		"bootstrap.buckets.abc.quota=1,settings.bootstrap=/a":          "are both set",
+		"image=holdfast:0.4.0,updateStrategy=WhenSafe":                 "set tools.image",
 		"ingress.enabled=true":                                         "domains is empty",
 		"ingress.enabled=true,domains[0]=s3.local":                     "settings.trusted-proxy is not set",
 		"httpRoute.parentRefs[0].name=a,domains[0]=s3.local":           "settings.trusted-proxy is not set",

@@ -2,6 +2,7 @@ package helm
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -33,11 +34,12 @@ func TestOnlyNewReleasesDefaultToWhenSafe(t *testing.T) {
 		"upgrade of an old release": {helmUpgrade.render(t, values(t, ""), old...), false},
 		"adoption":                  {render(t, values(t, ""), old...), false},
 		"template":                  {helmTemplate.render(t, values(t, "", "existingSecret=mine")), false},
+		"old image":                 {render(t, values(t, "", "image=holdfast:0.4.0")), false},
 		"larger budget":             {render(t, values(t, "", "podDisruptionBudget.maxUnavailable=2")), false},
 	} {
 		r := c.release
 		budget := r.budgets["holdfast"].Spec
-		if len(r.deployments) > 0 != c.guarded || len(r.roles) > 0 != c.guarded || budget.MaxUnavailable == nil != c.guarded {
+		if len(r.deployments) > 0 != c.guarded || len(r.roles) > 0 != c.guarded || len(budget.Selector.MatchExpressions) > 0 != c.guarded {
 			t.Errorf("%s: %d deployments, %d roles, budget %v", name, len(r.deployments), len(r.roles), budget)
 		}
 		if got := r.statefulSets["holdfast"].Spec.UpdateStrategy.Type; got != apps.OnDeleteStatefulSetStrategyType {
@@ -59,8 +61,9 @@ func TestGuardCountsForBudgetButGetsNoTraffic(t *testing.T) {
 	budget := r.budgets["holdfast"].Spec
 	counted, err := meta.LabelSelectorAsSelector(budget.Selector)
 	must(t, err)
-	if budget.MinAvailable.IntValue() != 5 || len(r.podTemplates()) != 4 {
-		t.Fatalf("minAvailable is %v, and there are %d kinds of pod", budget.MinAvailable, len(r.podTemplates()))
+	// A fixed minAvailable would allow more evictions after "kubectl scale" has added pods.
+	if budget.MaxUnavailable.IntValue() != 1 || len(r.podTemplates()) != 4 {
+		t.Fatalf("maxUnavailable is %v, and there are %d kinds of pod", budget.MaxUnavailable, len(r.podTemplates()))
 	}
 	for name, pod := range r.podTemplates() {
 		if got := counted.Matches(labels.Set(pod.Labels)); got != (name == "holdfast" || name == "holdfast-guard") {
@@ -87,9 +90,12 @@ func TestGuardRestartsWhenStatefulSetChanges(t *testing.T) {
 }
 
 func TestRolesNameEveryObject(t *testing.T) {
-	r := render(t, values(t, "", "replicas=3"))
+	r, pods := render(t, values(t, "")), ""
+	for ordinal := range 100 { // the schema's maximum for replicas
+		pods += " holdfast-" + strconv.Itoa(ordinal)
+	}
 	for name, want := range map[string]string{
-		"holdfast-guard": "get statefulsets holdfast; get delete pods holdfast-0 holdfast-1 holdfast-2",
+		"holdfast-guard": "get statefulsets holdfast; get delete pods" + pods,
 		"holdfast-scale": "get statefulsets holdfast",
 	} {
 		var rules []string
@@ -111,10 +117,11 @@ func TestScaleIsCheckedBeforePodsAreRemoved(t *testing.T) {
 		release *release
 		want    string
 	}{
-		"lower":    {helmUpgrade.render(t, values(t, ""), old...), "pre-upgrade"},
-		"same":     {helmUpgrade.render(t, values(t, "", "replicas=6"), old...), ""},
-		"install":  {render(t, values(t, "")), "pre-upgrade,pre-rollback"},
-		"template": {helmTemplate.render(t, values(t, "", "existingSecret=mine,updateStrategy=WhenSafe")), "pre-upgrade,pre-rollback"},
+		"lower":     {helmUpgrade.render(t, values(t, ""), old...), "pre-upgrade"},
+		"old image": {helmUpgrade.render(t, values(t, "", "image=holdfast:0.4.0"), old...), ""},
+		"same":      {helmUpgrade.render(t, values(t, "", "replicas=6"), old...), ""},
+		"install":   {render(t, values(t, "")), "pre-upgrade,pre-rollback"},
+		"template":  {helmTemplate.render(t, values(t, "", "existingSecret=mine,updateStrategy=WhenSafe")), "pre-upgrade,pre-rollback"},
 	} {
 		got := ""
 		if job := c.release.jobs["holdfast-scale"]; job != nil {
@@ -135,6 +142,11 @@ func TestReinstallWithFewerPodsIsRejected(t *testing.T) {
 		t.Errorf("with 4 of 5 pods: %v", err)
 	}
 	render(t, values(t, "", "replicas=5"), claim)
+	stopped := render(t, values(t, "", "replicas=5"))
+	*stopped.statefulSets["holdfast"].Spec.Replicas = 0
+	if _, err := helmUpgrade.templates(t, "holdfast", values(t, ""), append(stopped.installed(), claim)...); err == nil {
+		t.Error("4 of 5 pods are started after all were stopped")
+	}
 	// After a drain, the claim may remain.
 	helmUpgrade.render(t, values(t, ""), append(installedByOldChart(t), claim)...)
 }

@@ -77,6 +77,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{- if lookup "v1" "Service" .Release.Namespace "" }}true{{ end }}
 {{- end }}
 
+{{- /* Empty if the tools' image has the tag of a release without "holdfast kubernetes". */ -}}
+{{- define "holdfast.hasTools" -}}
+{{- if not (regexMatch ":v?0\\.[1-4]\\.[0-9]+(@.*)?$" (default .Values.image .Values.tools.image)) }}true{{ end }}
+{{- end }}
+
 {{- /*
 The update strategy. The default is WhenSafe for a new release and for a release that already uses
 it. Otherwise it is OnDelete, also without access to Kubernetes, where every release looks new.
@@ -86,7 +91,7 @@ it. Otherwise it is OnDelete, also without access to Kubernetes, where every rel
 {{ .Values.updateStrategy }}
 {{- else -}}
 {{- $config := lookup "v1" "ConfigMap" .Release.Namespace .Release.Name -}}
-{{- $new := and (not $config) .Release.IsInstall (include "holdfast.online" .) (le (int .Values.podDisruptionBudget.maxUnavailable) 1) -}}
+{{- $new := and (not $config) .Release.IsInstall (include "holdfast.online" .) (include "holdfast.hasTools" .) (le (int .Values.podDisruptionBudget.maxUnavailable) 1) -}}
 {{- if or $new (eq (dig "metadata" "annotations" "update-strategy" "" $config) "WhenSafe") }}WhenSafe{{ else }}OnDelete{{ end -}}
 {{- end -}}
 {{- end }}
@@ -124,8 +129,9 @@ JSON with the bootstrap file in "file", in which each secret_key_from has become
 {{- if and .Values.tls.secret .Values.tls.issuer.name }}{{ fail "tls.secret and tls.issuer.name are both set: choose one" }}{{ end -}}
 {{- if and .Values.bootstrap .Values.settings.bootstrap }}{{ fail "bootstrap and settings.bootstrap are both set: choose one" }}{{ end -}}
 {{- if and (include "holdfast.hasGuard" .) (gt (int .Values.podDisruptionBudget.maxUnavailable) 1) }}{{ fail "podDisruptionBudget.maxUnavailable must be 0 or 1 with updateStrategy WhenSafe, which checks only that one node can stop" }}{{ end -}}
+{{- if and (include "holdfast.hasGuard" .) (not (include "holdfast.hasTools" .)) }}{{ fail "updateStrategy WhenSafe needs release 0.5.0 or later: set tools.image to such an image, or set updateStrategy=OnDelete" }}{{ end -}}
 {{- if or .Values.ingress.enabled .Values.httpRoute.parentRefs -}}
 {{- if not .Values.domains }}{{ fail "domains is empty: ingress and httpRoute need a host name, such as s3.example.com" }}{{ end -}}
-{{- if not (index .Values.settings "trusted-proxy") }}{{ fail "settings.trusted-proxy is not set: the server would reject SSE-C requests that arrive through ingress or httpRoute; set it to the addresses of the proxy, such as 10.244.0.0/16" }}{{ end -}}
+{{- if not (index .Values.settings "trusted-proxy") }}{{ fail "settings.trusted-proxy is not set: the server would reject SSE-C requests that arrive through ingress or httpRoute; set it to a network that contains only the proxy" }}{{ end -}}
 {{- end -}}
 {{- end }}

@@ -7,7 +7,8 @@ See docs/decisions/kubernetes.md.
 */ -}}
 {{- if include "holdfast.hasGuard" . }}
 {{- $pods := list }}
-{{- range until (int .Values.replicas) }}{{ $pods = append $pods (printf "%s-%d" $.Release.Name .) }}{{ end }}
+{{- /* All names that the StatefulSet can use, because "kubectl scale" may add pods. */}}
+{{- range until 100 }}{{ $pods = append $pods (printf "%s-%d" $.Release.Name .) }}{{ end }}
 {{- $tool := dict "root" . "name" "guard" "api" true "pods" $pods }}
 {{ include "holdfast.toolAccount" $tool }}
 ---

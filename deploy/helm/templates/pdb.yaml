@@ -7,10 +7,10 @@ metadata:
   name: {{ .Release.Name }}
   labels: {{- include "holdfast.labels" . | nindent 4 }}
 spec:
+  maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   {{- if include "holdfast.hasGuard" . }}
   # The guard counts as one more pod. While it is not ready, no ready pod can be evicted.
-  minAvailable: {{ sub (add1 .Values.replicas) .Values.podDisruptionBudget.maxUnavailable }}
-  # Otherwise the unready guard would block the drain of a machine whose storage pod has just left.
+  # Without AlwaysAllow, it would block the drain of a machine whose storage pod has just left.
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
@@ -18,7 +18,6 @@ spec:
     matchExpressions:
       - {key: app.kubernetes.io/name, operator: In, values: [holdfast, holdfast-guard]}
   {{- else }}
-  maxUnavailable: {{ .Values.podDisruptionBudget.maxUnavailable }}
   selector:
     matchLabels: {{- include "holdfast.selector" . | nindent 6 }}
   {{- end }}

@@ -5,8 +5,8 @@ the current number of pods, so with WhenSafe the hook always runs.
 */ -}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace .Release.Name }}
 {{- $claim := printf "drive1-%s-%d" .Release.Name (int .Values.replicas) }}
-{{- /* Without a StatefulSet, as after an uninstall, only the claims show the previous number of pods. */}}
-{{- if and (not $set) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
+{{- /* Without pods, as after an uninstall, only the claims show the previous number of pods. */}}
+{{- if and (not (dig "spec" "replicas" 0 $set)) (lookup "v1" "PersistentVolumeClaim" .Release.Namespace $claim) }}
 {{- fail (printf "replicas is %d, but the claim %s of another pod exists and may hold data: set replicas to the previous number of pods. If that pod was drained, delete its claims: kubectl -n %s delete pvc %s" (int .Values.replicas) $claim .Release.Namespace $claim) }}
 {{- end }}
 {{- $events := "" }}
@@ -15,7 +15,7 @@ the current number of pods, so with WhenSafe the hook always runs.
 {{- else if lt (int .Values.replicas) (dig "spec" "replicas" 0 $set | int) }}
 {{- $events = "pre-upgrade" }}
 {{- end }}
-{{- if $events }}
+{{- if and $events (include "holdfast.hasTools" .) }}
 {{- $hook := dict "helm.sh/hook" $events "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
 {{- $tool := dict "root" . "name" "scale" "api" true "annotations" $hook }}
 {{ include "holdfast.toolAccount" $tool }}
@@ -31,6 +31,7 @@ metadata:
     helm.sh/hook-output-log-policy: hook-failed
 spec:
   backoffLimit: 0
+  activeDeadlineSeconds: 240 # in case the image cannot be pulled; below Helm's default timeout
   ttlSecondsAfterFinished: 3600
   template:
     metadata:

@@ -1,4 +1,5 @@
 {{- include "holdfast.values" . }}
+{{- if include "holdfast.hasTools" . }}
 {{- $tool := dict "root" . "name" "test" }}
 apiVersion: v1
 kind: Pod
@@ -16,3 +17,4 @@ spec:
     - name: test
       command: [/holdfast, kubernetes, test]
       {{- include "holdfast.toolContainer" $tool | nindent 6 }}
+{{- end }}
