@@ -1,10 +1,15 @@
 package drive
 
-import "holdfast/internal/vfs"
+import (
+	"context"
+
+	"holdfast/internal/vfs"
+)
 
 // UseDirectory calls use with the drive's directory, for files that the drive does not manage.
 // newBytes is the number of bytes that use will write. UseDirectory returns kind.Full if they would
 // reduce the free space below twice the reserve, so these files never make a drive read-only.
+// It first waits for the collector to free reclaimable space, for up to maxCollectorWait.
 // Errors do not take the drive offline.
 func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) error) error {
 	if err := d.beginOp(); err != nil {
@@ -13,7 +18,8 @@ func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) e
 	defer d.endOp()
 	if newBytes > 0 {
 		d.KeepFree(3*d.space.reserve + newBytes) // stay ahead of the next calls
-		if err := d.checkSpareSpace(newBytes); err != nil {
+		check := func() error { return d.checkSpareSpace(newBytes) }
+		if err := d.collectWhile(context.Background(), func() bool { return check() != nil }, check); err != nil {
 			return err
 		}
 		if err := d.space.allocate(newBytes, false); err != nil {

@@ -21,11 +21,9 @@ const (
 	// eagerLivePercent is the live limit just before collection becomes urgent. Between the two
 	// limits, it rises linearly.
 	eagerLivePercent = 90
-	// urgentLivePercent is the live limit while writes depend on the collector.
+	// urgentLivePercent is the live limit while writes depend on the collector, or less is free than
+	// KeepFree asked for.
 	urgentLivePercent = index.MaxLivePercent
-	// requestedLivePercent is the live limit while less is free than KeepFree asked for. It is the
-	// highest limit at which the collector yields to clients.
-	requestedLivePercent = urgentLivePercent - 1
 	// keepFreePeriod is how long a call of KeepFree has an effect.
 	keepFreePeriod = 10 * time.Minute
 	// maxCollectorWait is how long a write waits for the collector. A hard disk collects about ten
@@ -79,7 +77,7 @@ type gcPacer struct {
 // the number of bytes to read ahead.
 func (p *gcPacer) pace(ctx context.Context) int64 {
 	p.turn.end()
-	if p.d.space.liveLimit() == urgentLivePercent {
+	if p.d.space.isCollectionUrgent() {
 		p.turn = diskTurn{}
 		return idleLookahead
 	}
@@ -106,8 +104,14 @@ func (c *collector) finishRound(progressed bool) {
 // If the collector makes no progress or takes too long, the write may use a part of the reserve,
 // and fails with kind.Full after that.
 func (d *Drive) waitForCollector(ctx context.Context) error {
+	return d.collectWhile(ctx, d.space.needsCollector, d.checkSpaceForBlock)
+}
+
+// collectWhile waits for the collector while needed returns true. If the collector makes no progress
+// or takes longer than maxCollectorWait, it returns the result of giveUp.
+func (d *Drive) collectWhile(ctx context.Context, needed func() bool, giveUp func() error) error {
 	var timeout <-chan time.Time
-	for round := d.gc.round.Load(); d.space.needsCollector(); round = d.gc.round.Load() {
+	for round := d.gc.round.Load(); needed(); round = d.gc.round.Load() {
 		if timeout == nil {
 			timeout = time.After(maxCollectorWait)
 		}
@@ -122,7 +126,7 @@ func (d *Drive) waitForCollector(ctx context.Context) error {
 		case <-ctx.Done():
 			return kind.Wrap(kind.Canceled, ctx.Err(), "drive %s: canceled while waiting for garbage collection", d.ID())
 		}
-		return d.checkSpaceForBlock()
+		return giveUp()
 	}
 	return nil
 }

@@ -137,14 +137,11 @@ func TestOtherFilesGetReclaimableSpace(t *testing.T) {
 		}
 		check(t, d.Delete(t.Context(), gone))
 		st := settledStatus(t, d)
-		write := func() error {
-			return d.UseDirectory(st.AvailableBytes()-st.ReserveBytes-st.ReclaimableBytes/2, func(vfs.FS, string) error { return nil })
+		write := func(n int64) error { return d.UseDirectory(n, func(vfs.FS, string) error { return nil }) }
+		check(t, write(st.AvailableBytes()-st.ReserveBytes-st.ReclaimableBytes/2))
+		if err := write(st.AvailableBytes()); !kind.Is(err, kind.Full) {
+			t.Errorf("a write of all available bytes returned %v, want a lack of space", err)
 		}
-		if err := write(); !kind.Is(err, kind.Full) {
-			t.Fatalf("the first attempt returned %v, want a lack of space", err)
-		}
-		settledStatus(t, d)
-		check(t, write())
 		wantShards(t, d, kept)
 	})
 }

@@ -250,11 +250,22 @@ func (s *spaceTracker) liveLimit() int64 {
 }
 
 func (s *spaceTracker) liveLimitLocked() int64 {
-	limit := liveLimit(s.writableLocked(false)-s.pending, s.resumeThreshold()-s.reserve, s.last.Total)
 	if s.last.Free-s.written < s.wantedFree && time.Now().Before(s.wantedUntil) {
-		return max(limit, requestedLivePercent)
+		return urgentLivePercent
 	}
-	return limit
+	return s.liveLimitForShardsLocked()
+}
+
+func (s *spaceTracker) liveLimitForShardsLocked() int64 {
+	return liveLimit(s.writableLocked(false)-s.pending, s.resumeThreshold()-s.reserve, s.last.Total)
+}
+
+// isCollectionUrgent reports whether the space for shards is nearly used up.
+func (s *spaceTracker) isCollectionUrgent() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.refresh(statfsTTL)
+	return s.liveLimitForShardsLocked() == urgentLivePercent
 }
 
 // ReadOnly reports whether only reserved space is left. If so, the drive's other users, such as
