@@ -73,15 +73,16 @@ type lostReport struct {
 func scanLostVersions(s *session.Session, markLost bool, fetch func(after string) (*admin.LostPage, error)) error {
 	r := &lostReport{s: s}
 	err := r.scan(markLost, fetch)
-	if err != nil && r.printed == 0 && (s.JSON || len(r.total.Versions) == 0) {
+	if err != nil && r.printed == 0 && len(r.total.Versions) == 0 {
 		return err
 	}
 	r.total.Incomplete = r.total.Incomplete || err != nil
-	if err := errors.Join(err, r.finish()); err != nil {
-		return err
-	}
+	err = errors.Join(err, r.finish())
 	if r.marked > 0 && !s.JSON {
 		fmt.Fprintf(s.Out, "\nMarked %s as permanently lost. The cluster status reports lost objects until you delete or overwrite them.\n", display.Plural(r.marked, "version"))
+	}
+	if err != nil {
+		return err
 	}
 	if r.marked < r.printed {
 		err = errUnreadable

@@ -37,7 +37,7 @@ func TestLostPrintsOneDocumentWhileItScans(t *testing.T) {
 	for _, c := range []struct {
 		perPage int
 		failure error
-	}{{0, nil}, {1, nil}, {maxPendingVersions, nil}, {maxPendingVersions, errors.New("no quorum")}} {
+	}{{0, nil}, {1, nil}, {1, errors.New("no quorum")}, {maxPendingVersions, nil}, {maxPendingVersions, errors.New("no quorum")}} {
 		s, out := newJSONSession()
 		fetched := 0
 		err := scanLostVersions(s, false, func(string) (*admin.LostPage, error) {

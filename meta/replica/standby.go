@@ -92,7 +92,7 @@ type effectsQueue struct {
 
 type queuedEffects struct {
 	at       entryID
-	checksum uint64 // of the command, because a group that is restored from a backup can reuse at
+	checksum uint64 // of the command, as a safeguard against replaying the effects of another one
 	bytes    int
 	effects  *commandEffects
 }

@@ -90,7 +90,6 @@ func (s *Service) bindRules(ctx context.Context, config *notification.Config) (a
 	return all, nil
 }
 
-// countReplicationTargets returns the number of targets in the replication rules of b.
 // countReplicationTargets returns the highest number of targets that a key of b is replicated to.
 func (s *Service) countReplicationTargets(b *object.BucketInfo) (n int) {
 	if config := s.Rules(b).Replicas; config != nil {
