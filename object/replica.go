@@ -197,14 +197,8 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 	if err := e.checkNotFuture("version", r.Modified); err != nil {
 		return 0, err
 	}
-	r.Null = r.Null && !r.DeleteMarker // a delete marker hides older versions but never replaces the null version
-	if r.Null {
-		switch local, err := e.queryVersion(ctx, t, nullVersion, &metapb.GetVersion{WithoutParts: true}); {
-		case local != nil:
-			return 0, r.errNullVersionConflict()
-		case !kind.Is(err, kind.NoSuchVersion):
-			return 0, err
-		}
+	if r.Null, err = e.keepsNullID(ctx, t, r); err != nil {
+		return 0, err
 	}
 	if t.lockable {
 		r.Retention = stricterRetention(r.Retention, r.MinRetention)
@@ -229,8 +223,27 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 	return 0, e.updateReplica(ctx, t, r)
 }
 
+// keepsNullID reports whether r is stored as the key's null version. A null version whose key already
+// has other versions is stored under its own ID instead, like any other replica.
+func (e *Engine) keepsNullID(ctx context.Context, t target, r *Replica) (bool, error) {
+	if !r.Null || r.DeleteMarker { // a delete marker hides older versions but never replaces the null version
+		return false, nil
+	}
+	switch local, err := e.queryVersion(ctx, t, nullVersion, &metapb.GetVersion{WithoutParts: true}); {
+	case local != nil:
+		return false, r.errNullVersionConflict()
+	case !kind.Is(err, kind.NoSuchVersion):
+		return false, err
+	}
+	_, err := e.queryVersion(ctx, t, "", &metapb.GetVersion{WithoutParts: true})
+	if kind.Is(err, kind.NoSuchKey) {
+		return true, nil
+	}
+	return false, err
+}
+
 // errNullVersionConflict returns the error that rejects a replicated null version because its key
-// already exists in this cluster. Each cluster keeps its own null version.
+// has another null version in this cluster, or was written during the transfer. Each cluster keeps its own null version.
 func (r *Replica) errNullVersionConflict() error {
 	return kind.New(kind.InvalidRequest, "The null version was not replicated because the destination bucket already has versions of this key")
 }

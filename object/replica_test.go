@@ -59,6 +59,24 @@ func TestReplicaDoesNotResurrectDeletedObject(t *testing.T) {
 	}
 }
 
+// TestNullReplicaIsStoredBelowNewerVersion covers an existing object that a client overwrites before
+// the scan of its bucket reaches it.
+func TestNullReplicaIsStoredBelowNewerVersion(t *testing.T) {
+	s := newStore(t)
+	s.enableVersioning()
+	s.mustAcceptReplica(&Replica{Adoption: *newTestAdoption(2, []byte("newer"))})
+	for range 2 { // the second request is a retry
+		null := &Replica{Adoption: *newTestAdoption(1, []byte("original"))}
+		null.Null = true
+		s.mustAcceptReplica(null)
+	}
+	for version, want := range map[string]string{"": "newer", id.Version{1}.String(): "original"} {
+		if got, _, err := s.get(GetRequest{Key: "k", VersionID: version}); err != nil || string(got) != want {
+			t.Errorf("version %q has %q, %v; want %q", version, got, err, want)
+		}
+	}
+}
+
 // TestNullMarkerHidesOnlyOlderVersions checks a delete marker that was created while versioning was
 // suspended and arrives after newer versions.
 func TestNullMarkerHidesOnlyOlderVersions(t *testing.T) {

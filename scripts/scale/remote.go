@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"time"
 
@@ -219,19 +218,29 @@ func causeOverflows(ctx context.Context, source *solo.Server, bucketID id.Bucket
 }
 
 // compareVersions returns an error unless both servers list the same versions in the same order.
+// A replica of a null version may have another ID.
 func (b *benchmark) compareVersions(ctx context.Context, name string, source, other *solo.Server) error {
-	var lists [2][]string
+	var lists [2][]minio.ObjectInfo
 	for i, s := range []*solo.Server{source, other} {
 		for v := range s.Client.Client.ListObjects(ctx, bucket, minio.ListObjectsOptions{Recursive: true, WithVersions: true}) {
 			if v.Err != nil {
 				return v.Err
 			}
-			lists[i] = append(lists[i], fmt.Sprintln(v.Key, v.VersionID, v.ETag, v.Size, v.IsDeleteMarker))
+			lists[i] = append(lists[i], v)
 		}
 	}
-	if !slices.Equal(lists[0], lists[1]) {
-		return fmt.Errorf("the %d versions of the copy differ from the %d versions of the source", len(lists[1]), len(lists[0]))
+	for i, v := range lists[0] {
+		if i == len(lists[1]) || !isCopyOf(&lists[1][i], &v) {
+			return fmt.Errorf("the copy lacks version %s of %s, or has it in another position", v.VersionID, v.Key)
+		}
+	}
+	if len(lists[0]) != len(lists[1]) {
+		return fmt.Errorf("the copy has %d versions, but the source has %d", len(lists[1]), len(lists[0]))
 	}
 	b.recordResult(name, "equal versions", float64(len(lists[0])))
 	return nil
+}
+
+func isCopyOf(c, v *minio.ObjectInfo) bool {
+	return c.Key == v.Key && c.ETag == v.ETag && c.Size == v.Size && c.IsDeleteMarker == v.IsDeleteMarker && (c.VersionID == v.VersionID || v.VersionID == "null")
 }
