@@ -22,9 +22,14 @@ const (
 	printRoot   = "kubectl get secret %s --output jsonpath='{.data.credentials}' | base64 -d | cut -d= -f2"
 )
 
-// holdTime is how long a step checks that Kubernetes waits. It exceeds the 30 seconds that a plain
-// RollingUpdate pauses, and several periods of the probes and of the retries of kubectl drain.
-const holdTime = 45 * time.Second
+// The steps check for this long that an unsafe operation waits.
+const (
+	// drainHold covers several periods of the probes and of the retries of kubectl drain.
+	drainHold = 45 * time.Second
+	// upgradeHold exceeds the pause of a plain RollingUpdate, which can be twice the chart's
+	// minReadySeconds.
+	upgradeHold = 75 * time.Second
+)
 
 // installWithClient installs four pods of the current or the previous release, and starts a client.
 func (r *release) installWithClient(ctx context.Context, previous bool) {
@@ -124,9 +129,9 @@ func (r *release) normalRepair(ctx context.Context) {
 	r.run(ctx, admin+"repair rate default")
 }
 
-// requireBlocked checks for holdTime that no node can stop safely, that the command behind done is
+// requireBlocked checks after hold that no node can stop safely, that the command behind done is
 // still waiting, and that the Service routes to the given number of pods and accepts writes.
-func (r *release) requireBlocked(ctx context.Context, done <-chan struct{}, serving int) {
+func (r *release) requireBlocked(ctx context.Context, done <-chan struct{}, hold time.Duration, serving int) {
 	if ctx.Err() != nil {
 		return
 	}
@@ -135,7 +140,7 @@ func (r *release) requireBlocked(ctx context.Context, done <-chan struct{}, serv
 	select {
 	case <-done:
 		r.require(false, "the command did not wait for redundancy")
-	case <-time.After(holdTime):
+	case <-time.After(hold):
 	}
 	r.require(!r.mayStop(ctx), "the step could not keep the cluster degraded")
 	ready := r.query(ctx, "kubectl get endpointslices --selector kubernetes.io/service-name=holdfast --output jsonpath='{..conditions.ready}'")
@@ -152,7 +157,7 @@ func (r *release) testUpgrade(ctx context.Context) {
 	done := r.runAsync(ctx, helmUpgrade+" --set image=$IMAGE,updateStrategy=WhenSafe")
 	r.waitFor(ctx, "the first new pod", storagePods+`--output jsonpath='{.items[*].spec.containers[*].image}' | grep -F $IMAGE`)
 	r.run(ctx, "kubectl wait pods --selector app.kubernetes.io/name=holdfast --for=condition=Ready --timeout=5m")
-	r.requireBlocked(ctx, done, 4)
+	r.requireBlocked(ctx, done, upgradeHold, 4)
 	r.require(r.replacedSince(ctx, before) == 1, "the upgrade replaced a second pod in a degraded cluster")
 	r.normalRepair(ctx)
 	<-done
@@ -171,9 +176,9 @@ func (r *release) testEviction(ctx context.Context) {
 	r.slowRepair(ctx)
 	r.run(ctx, drain+first)
 	done := r.runAsync(ctx, drain+second)
-	r.requireBlocked(ctx, done, 3)
+	r.requireBlocked(ctx, done, drainHold, 3)
 	r.run(ctx, "kubectl uncordon "+first, waitFourPods)
-	r.requireBlocked(ctx, done, 4)
+	r.requireBlocked(ctx, done, drainHold, 4)
 	r.normalRepair(ctx)
 	<-done
 	r.run(ctx, "kubectl uncordon "+second, waitFourPods)
