@@ -26,7 +26,7 @@ type RoleRequest struct {
 // standbys. It returns fewer than requested if too few drives are healthy.
 //
 // Voters are placed on metadata drives, unless the failure of one node or zone could then cause a
-// loss of quorum. The remaining voters are placed on data drives. New standbys prefer nodes with a
+// loss of quorum. The remaining voters are placed on data drives. Standbys prefer nodes with a
 // voter, because they can then copy its writes instead of reading their hard disks.
 func Roles(req RoleRequest) (voters, standbys []id.Drive) {
 	unhealthy := func(c Candidate) bool { return !c.Healthy }
@@ -94,7 +94,7 @@ func countNeighbors(chosen []Candidate, c *Candidate) (inZone, onNode int) {
 }
 
 // fill appends the highest-ranked drives to chosen until chosen has n elements or no drives remain.
-// It returns the extended slice. Among equal drives, it prefers those on the nodes of near.
+// It returns the extended slice. It prefers the nodes of near, unless that spreads the drives less.
 func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLimits, near []Candidate) []Candidate {
 	for len(chosen) < n {
 		var best *Candidate
@@ -104,8 +104,7 @@ func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLim
 			if indexOfDrive(chosen, c.ID) >= 0 {
 				continue
 			}
-			_, neighbors := countNeighbors(near, c)
-			rank := append(req.rank(chosen, c, limits), -min(1, neighbors))
+			rank := req.rank(chosen, c, limits, near)
 			if best == nil || cmp.Or(slices.Compare(rank, bestRank), cmp.Compare(groupScore(req.Group, c.ID), groupScore(req.Group, best.ID))) < 0 {
 				best, bestRank = c, rank
 			}
@@ -119,7 +118,7 @@ func (req *RoleRequest) fill(chosen, drives []Candidate, n int, limits domainLim
 }
 
 // rank returns the criteria by which fill compares drives, most important first. Lower is better.
-func (req *RoleRequest) rank(chosen []Candidate, c *Candidate, limits domainLimits) []int {
+func (req *RoleRequest) rank(chosen []Candidate, c *Candidate, limits domainLimits, near []Candidate) []int {
 	isData, held := 1, len(req.Held)
 	if indexOfDrive(req.Metadata, c.ID) >= 0 {
 		isData = 0
@@ -128,5 +127,6 @@ func (req *RoleRequest) rank(chosen []Candidate, c *Candidate, limits domainLimi
 		held = i
 	}
 	inZone, onNode := countNeighbors(chosen, c)
-	return []int{limits.penalty(chosen, c), isData, inZone, onNode, held}
+	_, nearby := countNeighbors(near, c)
+	return []int{limits.penalty(chosen, c), isData, inZone, onNode, -min(1, nearby), held}
 }

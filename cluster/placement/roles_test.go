@@ -73,10 +73,14 @@ func TestRolesPreferMetadataDrivesWithinFailureDomains(t *testing.T) {
 func TestRolesKeepReplicasOnDataDrives(t *testing.T) {
 	req := roleRequest([]int{1, 1, 1, 1}, "")
 	req.Voters, req.DataCopies = 3, 3
-	req.Held = []id.Drive{{1, 2}, {2, 0}, {2, 1}, {4, 1}}
+	req.Held = []id.Drive{{1, 2}, {2, 0}, {2, 1}, {3, 2}, {4, 1}}
 	for req.Group = range uint32(17) {
-		if _, got := Roles(req); !slices.Equal(got, []id.Drive{{1, 2}, {2, 0}, {4, 1}}) {
-			t.Errorf("group %d has standbys on %v", req.Group, got)
+		voters, got := Roles(req)
+		want := slices.DeleteFunc([]id.Drive{{1, 2}, {2, 0}, {3, 2}, {4, 1}}, func(d id.Drive) bool {
+			return !slices.ContainsFunc(voters, func(v id.Drive) bool { return v[0] == d[0] })
+		})
+		if !slices.Equal(got, want) {
+			t.Errorf("group %d has standbys on %v, want %v", req.Group, got, want)
 		}
 	}
 }
@@ -97,9 +101,12 @@ func TestRolesLoadMetadataDrivesEvenly(t *testing.T) {
 	}
 }
 
-func TestNewStandbysShareNodesWithVoters(t *testing.T) {
+func TestStandbysShareNodesWithVoters(t *testing.T) {
 	req := roleRequest([]int{1, 1, 1, 1, 1, 1, 1, 1}, "")
 	req.Voters, req.DataCopies = 5, 5
+	for n := range byte(5) { // a new group starts with voters on data drives
+		req.Held = append(req.Held, id.Drive{n + 1, 0})
+	}
 	for req.Group = range uint32(17) {
 		voters, standbys := Roles(req)
 		for _, v := range voters {
