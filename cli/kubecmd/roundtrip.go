@@ -19,8 +19,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/api/admin"
+	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/identity/sigv4"
+	"holdfast/internal/health"
 )
 
 const (
@@ -35,7 +38,8 @@ func newTestCmd(cli *session.CLI) *cobra.Command {
 		Use:   "test",
 		Short: "Write, read and delete an SSE-C object in a temporary bucket",
 		Long: `Writes an SSE-C object to a temporary bucket over HTTPS. Checks that the object can be read with its
-key and not with another key, and deletes the bucket.
+key and not with another key, and deletes the bucket. Then fails if a node could not apply its
+bootstrap file.
 
 The server's certificate is not verified, because it may be valid only for external names. The data
 and the key are random, and the credentials are never sent.`,
@@ -49,8 +53,27 @@ and the key are random, and the credentials are never sent.`,
 			return err
 		}
 		fmt.Fprintln(s.Out, "The SSE-C object was written, read with its key, denied to another key, and deleted.")
-		return nil
+		st, err := admin.GetStatus.Call(ctx, s.Client, admin.None{})
+		if err != nil {
+			return fmt.Errorf("cannot check the declared buckets and users: %w", err)
+		}
+		return bootstrapError(st.Problems)
 	})
+}
+
+// bootstrapError returns the bootstrap problems of the first node that has any. All pods have the same file.
+func bootstrapError(all health.List) error {
+	var first health.Subject
+	var lines []string
+	for _, p := range all {
+		if p.Code == health.BootstrapFailed && (len(lines) == 0 || p.Subject == first) {
+			first, lines = p.Subject, append(lines, display.Printable(p.Message))
+		}
+	}
+	if len(lines) == 0 {
+		return nil
+	}
+	return fmt.Errorf("correct the value \"bootstrap\" or its Secrets, and upgrade again:\n%s", strings.Join(lines, "\n"))
 }
 
 // roundTrip tests SSE-C on one endpoint.

@@ -41,11 +41,11 @@ enableServiceLinks: false
 serviceAccountName: {{ .root.Release.Name }}-{{ .name }}
 {{- end }}
 volumes:
-  # Optional, because Argo CD runs hooks before it creates other objects.
+  # Optional in the hook, because Argo CD runs hooks before it creates other objects.
   - name: secrets
     secret:
       secretName: {{ include "holdfast.secret" .root | quote }}
-      optional: true
+      optional: {{ eq .name "scale" }}
       defaultMode: 0440
       items: [{key: credentials, path: credentials}]
   {{- if .api }}
