@@ -70,7 +70,7 @@ func (r *nodeReport) addDataProblems(l *health.List, unreachable int) {
 	}
 	if n := r.Unreached - unreachable; n > 0 {
 		l.Add(health.NodePartitioned, r.subject(), "This is normal for a few seconds after their node restarts; otherwise check the network",
-			"node %s cannot reach %d drives that other nodes can", displayName(r.node), n)
+			"node %s cannot reach %d of the drives that other nodes can", displayName(r.node), n)
 	}
 	for _, c := range r.Corrupt {
 		const remedy = `If this persists, bring missing drives back; if none is missing, this may be the only copy of the metadata: see "Damaged metadata" in docs/lost-drives.md`

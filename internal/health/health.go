@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // Subject identifies what a problem is about. It is zero for a problem of the whole cluster.
@@ -38,7 +39,7 @@ func (p Problem) String() string {
 	if p.Remedy == "" {
 		return p.Message
 	}
-	return p.Message + ". " + p.Remedy
+	return strings.TrimSuffix(p.Message, ".") + ". " + p.Remedy
 }
 
 // List is a list of problems.

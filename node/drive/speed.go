@@ -98,7 +98,7 @@ func (s *scratchFile) open() (err error) {
 func (d *Drive) checkSpareSpace(n int64) error {
 	free, err := d.space.freeBytes(spaceCheckMaxAge)
 	if err == nil && free-n < 2*d.space.reserve {
-		return kind.New(kind.Full, "only %s is free", quantity.FormatBytes(free))
+		return kind.New(kind.Full, "only %s is free, but %s must stay free", quantity.FormatBytes(free), quantity.FormatBytes(2*d.space.reserve))
 	}
 	return err
 }
