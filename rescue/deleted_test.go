@@ -39,17 +39,22 @@ func TestVersionsOnOutdatedDrivesAreWithdrawnOnce(t *testing.T) {
 	}
 	requireNoError(t, s.Stop())
 
-	dir, mixed := vfstest.MemoryDir(t), Config{Drives: slices.Concat(outdated[:2], f.Config.Data[2:])}
+	dir := vfstest.MemoryDir(t)
 	if report, _ := rescueToDir(t, Config{Drives: outdated}, dir); report.States[Recovered].Versions != objects {
 		t.Fatalf("from the outdated drives: %+v", report)
 	}
-	preview, err := Run(t.Context(), mixed)
-	requireNoError(t, err)
-	withdrawn, _ := rescueToDir(t, mixed, dir)
-	repeated, _ := rescueToDir(t, mixed, dir)
-	for run, report := range []*Report{preview, withdrawn, repeated} {
-		if report.States[Deleted].Versions != deleted || report.States[Recovered].Versions != objects-deleted {
-			t.Errorf("run %d: %+v", run, report.States)
+	// Only a group's leader is certain to have applied the writes, so each outdated drive takes a turn.
+	for _, first := range []int{0, 2, 3} {
+		mixed := Config{Drives: slices.Concat(f.Config.Data[:first], outdated[first:first+2], f.Config.Data[first+2:])}
+		preview, err := Run(t.Context(), mixed)
+		requireNoError(t, err)
+		withdrawn, _ := rescueToDir(t, mixed, dir)
+		repeated, _ := rescueToDir(t, mixed, dir)
+		for run, report := range []*Report{preview, withdrawn, repeated} {
+			n := report.States[Deleted].Versions
+			if n > deleted || n != preview.States[Deleted].Versions || report.States[Recovered].Versions != objects-deleted {
+				t.Errorf("drive %d, run %d: %+v", first, run, report.States)
+			}
 		}
 	}
 	for i := range objects {
