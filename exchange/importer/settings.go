@@ -183,13 +183,19 @@ func (s *BucketState) addSettingNotes(name string, converted *convertedSetting) 
 // The blockers are the dropped settings that prevent the switch.
 func (i *Importer) previewSettings(ctx context.Context, r *remote, bucket string) (state *BucketState, blockers []string, err error) {
 	state = &BucketState{Bucket: bucket}
+	var events []byte // the notification rules, which precede the replication rules
 	for _, s := range bucketSettings() {
 		f, err := r.fetchSetting(ctx, bucket, &s)
 		if err != nil && (s.required || errors.Is(err, client.ErrUnavailable)) {
 			return state, blockers, fmt.Errorf("reading the %s setting: %w", s.name, err)
 		}
 		if err == nil && f.text != nil && s.preview != nil {
-			err = s.preview(i, ctx, r, &f)
+			switch err = s.preview(i, ctx, r, &f); {
+			case err == nil && s.name == "notification":
+				events = f.text
+			case err == nil && s.name == "replication" && events != nil:
+				err = checkCombinedFanOut(events, f.text)
+			}
 		} else if err == nil && f.text != nil && s.validate != nil {
 			if err = s.validate(bucket, string(f.text)); err == nil && s.name == "encryption" {
 				err = i.checkMasterKey(ctx, f.text)

@@ -122,3 +122,18 @@ func (i *Importer) previewReplication(ctx context.Context, _ *remote, f *convert
 	}
 	return config.CheckFanOut("") // a rule can omit its target only if there is just one
 }
+
+// checkCombinedFanOut returns an error if a bucket's notification and replication rules together have
+// too many targets.
+func checkCombinedFanOut(notificationRules, replicationRules []byte) error {
+	events, err := notification.ParseRequest(string(notificationRules))
+	if err != nil {
+		return err
+	}
+	replicas, err := replication.Parse(string(replicationRules))
+	if err != nil {
+		return err
+	}
+	n, _ := replicas.FanOut("")
+	return events.CheckFanOut(n)
+}
