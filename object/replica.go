@@ -243,7 +243,8 @@ func (e *Engine) keepsNullID(ctx context.Context, t target, r *Replica) (bool, e
 }
 
 // errNullVersionConflict returns the error that rejects a replicated null version because its key
-// has another null version in this cluster, or was written during the transfer. Each cluster keeps its own null version.
+// has another null version in this cluster, or was written during the transfer. Each cluster keeps
+// its own null version.
 func (r *Replica) errNullVersionConflict() error {
 	return kind.New(kind.InvalidRequest, "The null version was not replicated because the destination bucket already has versions of this key")
 }
