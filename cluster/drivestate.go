@@ -64,7 +64,7 @@ type DriveTransition struct {
 }
 
 // DriveTransitions returns all valid drive state transitions. A test checks that the table in
-// docs/cluster.md matches this list.
+// docs/start/cluster.md matches this list.
 func DriveTransitions() []DriveTransition {
 	return []DriveTransition{
 		{[]DriveState{DriveUnknown}, DriveActive, "its node registers it"},

@@ -60,10 +60,10 @@ func TestDriveTransitionsReachEveryState(t *testing.T) {
 	}
 }
 
-// TestDriveTransitionsAreDocumented checks that the diagram in docs/cluster.md matches
+// TestDriveTransitionsAreDocumented checks that the diagram in docs/start/cluster.md matches
 // DriveTransitions.
 func TestDriveTransitionsAreDocumented(t *testing.T) {
-	page, err := os.ReadFile("../docs/cluster.md")
+	page, err := os.ReadFile("../docs/start/cluster.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -75,6 +75,6 @@ func TestDriveTransitionsAreDocumented(t *testing.T) {
 		}
 	}
 	if want.WriteString("```\n"); !strings.Contains(string(page), want.String()) {
-		t.Errorf("the drive state diagram in docs/cluster.md is out of date; want\n%s", want.String())
+		t.Errorf("the drive state diagram in docs/start/cluster.md is out of date; want\n%s", want.String())
 	}
 }

@@ -18,7 +18,7 @@ import (
 // to the version list.
 const BucketsFileName = "buckets.json"
 
-// Bucket is an entry in the buckets file. Its JSON form is documented in docs/rescue.md.
+// Bucket is an entry in the buckets file. Its JSON form is documented in docs/recover/rescue.md.
 type Bucket struct {
 	Name       string            `json:"name"`
 	Versioning string            `json:"versioning,omitempty"` // ENABLED or SUSPENDED

@@ -31,7 +31,7 @@ const (
 	Refused     State = "refused"
 )
 
-// Entry describes one version in the version list. Its JSON form is documented in docs/rescue.md.
+// Entry describes one version in the version list. Its JSON form is documented in docs/recover/rescue.md.
 type Entry struct {
 	State  State  `json:"state"`
 	Reason string `json:"reason,omitempty"`

@@ -5,7 +5,7 @@
 // Each route is declared once, as an Endpoint that holds its method and path, the action that it
 // requires, its request and response types, and its handler. Dispatch, parsing, authorization and
 // the typed client (Endpoint.Call) derive from the declaration. So does the table of routes in
-// docs/reference.md, which takes its descriptions from the doc comments.
+// docs/reference/generated/reference.md, which takes its descriptions from the doc comments.
 //
 // Errors have the form {"code": …, "message": …}. The codes are defined in cluster/operations and
 // are stable.

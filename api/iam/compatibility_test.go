@@ -9,7 +9,7 @@ import (
 )
 
 func TestCompatibilityPageListsAllOperations(t *testing.T) {
-	page, err := os.ReadFile("../../docs/s3-compatibility.md")
+	page, err := os.ReadFile("../../docs/reference/s3-compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

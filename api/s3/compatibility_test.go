@@ -12,10 +12,10 @@ import (
 	"holdfast/seal/kms"
 )
 
-// readCompatibilityPage returns the contents of docs/s3-compatibility.md.
+// readCompatibilityPage returns the contents of docs/reference/s3-compatibility.md.
 func readCompatibilityPage(t *testing.T) string {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/s3-compatibility.md")
+	page, err := os.ReadFile("../../docs/reference/s3-compatibility.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -92,7 +92,7 @@ func printReviveStatus(w *display.Screen, report *revive.LossReport, revived boo
 	case len(report.Lost) == 0 && revived:
 		fmt.Fprintln(w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
 	case len(report.Lost) == 0:
-		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do, unless \"holdfast admin status\" keeps\nreporting corrupt metadata. In that case, see \"Damaged metadata\" in docs/lost-drives.md.\n", report.Groups)
+		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do, unless \"holdfast admin status\" keeps\nreporting corrupt metadata. In that case, see \"Damaged metadata\" in docs/recover/lost-drives.md.\n", report.Groups)
 	case len(report.Damaged) > 0 && (report.Code == "" || !slices.ContainsFunc(report.Lost, func(g revive.LostGroup) bool { return g.Restore != nil })):
 		printDamagedDrives(w, report)
 	default:
@@ -108,7 +108,7 @@ func printDamagedDrives(w io.Writer, report *revive.LossReport) {
 	fmt.Fprint(w, `
 A recovery without them would lose the changes that they still hold. Stop their nodes, append
 ".damaged" to the name of each damaged directory, start the nodes and run this command again. See
-"Damaged metadata" in docs/lost-drives.md. To give up on a drive instead, unmount it and restart its node.
+"Damaged metadata" in docs/recover/lost-drives.md. To give up on a drive instead, unmount it and restart its node.
 `)
 }
 
@@ -154,7 +154,7 @@ func printLostGroups(w *display.Screen, report *revive.LossReport) {
 A rollback loses all changes made after the copy was written, EVEN IF THEY WERE ACKNOWLEDGED. Deleted
 objects are listed again. A rollback of group 0 also reverts buckets, users, keys and policies. It deletes
 what remains of the newer metadata, so first copy the "badger" and "raft" directories of all drives
-if you may need "holdfast rescue". Then follow "After a rollback" in docs/lost-drives.md.
+if you may need "holdfast rescue". Then follow "After a rollback" in docs/recover/lost-drives.md.
 `)
 	}
 	if standbys > 0 {
@@ -166,7 +166,7 @@ run "holdfast admin scrub start" to find restored objects whose data was already
 	}
 	switch {
 	case recoverable == 0:
-		fmt.Fprintln(w, "\nStart all nodes and mount all drives. If a drive is offline because its metadata is damaged, see\n\"Damaged metadata\" in docs/lost-drives.md.")
+		fmt.Fprintln(w, "\nStart all nodes and mount all drives. If a drive is offline because its metadata is damaged, see\n\"Damaged metadata\" in docs/recover/lost-drives.md.")
 		return
 	case recoverable == refills:
 		fmt.Fprintln(w, "\nThis recovery discards no changes and abandons no drives. To start it, run:")
@@ -175,7 +175,7 @@ run "holdfast admin scrub start" to find restored objects whose data was already
 	default:
 		fmt.Fprint(w, `
 If you can bring the missing drives back online, do that, and no data will be lost. If a drive is
-offline because its metadata is damaged, first see "Damaged metadata" in docs/lost-drives.md.
+offline because its metadata is damaged, first see "Damaged metadata" in docs/recover/lost-drives.md.
 
 If they are permanently lost, the groups can recover without them. Recent changes that were stored
 only on those drives will be lost, and you must never reconnect the drives. First make sure that all

@@ -35,7 +35,7 @@ func newStatusCmd(cli *session.CLI) *cobra.Command {
 		Short: "Show nodes, drives, health, capacity and redundancy",
 		Long: `Shows the state of the cluster: its redundancy, how many more failures it can tolerate, its
 capacity, any problems and how to fix them, and its nodes and drives. Each problem has a code, which
-docs/troubleshooting.md explains, and is followed by its symptoms.
+docs/recover/troubleshooting.md explains, and is followed by its symptoms.
 
 Exit status: 0 if the cluster has full redundancy; 1 if it does not, or if no node responds. With
 --json, the exit status is 0 whenever a node responds; check .redundancy.full instead.`,

@@ -25,7 +25,7 @@ const maxTokenFileSize = 64 << 10
 
 func newOIDCCmd(cli *session.CLI) *cobra.Command {
 	return cmdline.Group("oidc", "Manage OpenID Connect identity providers and test their tokens", `Manages the identity providers whose users can sign in. A role's trust policy determines which of
-these users can assume the role. Create roles with "holdfast admin role". See docs/oidc.md for a
+these users can assume the role. Create roles with "holdfast admin role". See docs/operate/oidc.md for a
 step-by-step guide.`, `  holdfast admin oidc create https://id.example.com/realms/staff holdfast
   holdfast admin oidc test token.jwt`,
 		newIAMListCmd(cli, "list", "List the identity providers", "Lists the identity providers of the account.",

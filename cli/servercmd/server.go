@@ -63,7 +63,7 @@ A new single server that has no cluster secret generates one, and stores it as g
 every data directory. MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are accepted as root credentials.
 
 With --minio-compatible, or if the program is called minio, the server also accepts MinIO's other
-variables, its flags and its drive URLs, and is as lenient with requests as MinIO (docs/minio.md).
+variables, its flags and its drive URLs, and is as lenient with requests as MinIO (docs/start/minio.md).
 
 HTTPS and HTTP share one port. Without --tls-cert and --tls-key, the server generates its own
 certificate. Clients must then trust its CA, which is ca.pem in --certs-dir. The "ready" log message

@@ -8,7 +8,7 @@ import (
 )
 
 // Codes for rejected operations. They are stable, because programs depend on them.
-// docs/reference.md lists each code with its comment.
+// docs/reference/generated/reference.md lists each code with its comment.
 const (
 	// CodeUnknownDrive: No drive has this ID or path. `holdfast admin status --all` lists all drives.
 	CodeUnknownDrive = "UnknownDrive"

@@ -73,7 +73,7 @@ func (r *nodeReport) addDataProblems(l *health.List, unreachable int) {
 			"node %s cannot reach %d of the drives that other nodes can", displayName(r.node), n)
 	}
 	for _, c := range r.Corrupt {
-		const remedy = `If this persists, bring missing drives back; if none is missing, this may be the only copy of the metadata: see "Damaged metadata" in docs/lost-drives.md`
+		const remedy = `If this persists, bring missing drives back; if none is missing, this may be the only copy of the metadata: see "Damaged metadata" in docs/recover/lost-drives.md`
 		l.Add(health.MetadataCorrupt, health.Subject{Node: r.node.ID.String(), Drive: c.ID}, remedy,
 			"metadata on drive %s:%s is corrupt and waiting to be rebuilt: %s", displayName(r.node), c.Path, c.Reason)
 	}

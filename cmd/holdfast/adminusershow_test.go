@@ -93,7 +93,7 @@ func TestSamplePolicyWorksOnVersionedBucket(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	page, err := os.ReadFile("../../docs/users.md")
+	page, err := os.ReadFile("../../docs/operate/users.md")
 	must(err)
 	_, policy, _ := strings.Cut(string(page), "```json\n")
 	policy, _, _ = strings.Cut(policy, "```")

@@ -8,11 +8,11 @@ import (
 	"testing"
 )
 
-// checkMetricsDocumented checks that docs/monitoring.md documents every metric, and that it and the
+// checkMetricsDocumented checks that docs/operate/monitoring.md documents every metric, and that it and the
 // alert rules refer only to metrics that exist.
 func checkMetricsDocumented(t *testing.T, lines []string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/monitoring.md")
+	page, err := os.ReadFile("../../docs/operate/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -24,7 +24,7 @@ func checkMetricsDocumented(t *testing.T, lines []string) {
 	for _, line := range lines {
 		name, _, _ := strings.Cut(line, " ")
 		if names = append(names, name); !strings.Contains(string(page), "`"+name+"`") {
-			t.Errorf("docs/monitoring.md does not explain %s", name)
+			t.Errorf("docs/operate/monitoring.md does not explain %s", name)
 		}
 	}
 	referenced := regexp.MustCompile(`holdfast_\w+`).FindAllString(string(rules), -1)

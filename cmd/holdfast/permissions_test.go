@@ -20,9 +20,9 @@ import (
 	"holdfast/internal/testsupport/servertest"
 )
 
-const permissionsPage = "../../docs/rights.md"
+const permissionsPage = "../../docs/reference/generated/rights.md"
 
-// permissionTable is the table of permissions for one API in docs/rights.md.
+// permissionTable is the table of permissions for one API in docs/reference/generated/rights.md.
 type permissionTable struct {
 	Name string
 	Rows []permissionRow
@@ -31,7 +31,7 @@ type permissionTable struct {
 // permissionRow lists the routes of an API that require one permission.
 type permissionRow struct{ Right, On, Routes string }
 
-// TestRightsPageIsUpToDate checks docs/rights.md against the routes of a running server. To
+// TestRightsPageIsUpToDate checks docs/reference/generated/rights.md against the routes of a running server. To
 // regenerate the page, run:
 //
 //	go test ./cmd/holdfast -run TestRightsPage -update
@@ -53,7 +53,7 @@ func TestRightsPageIsUpToDate(t *testing.T) {
 		t.Fatal(err)
 	}
 	if !bytes.Equal(want, page.Bytes()) {
-		t.Error("docs/rights.md is out of date. Run: go test ./cmd/holdfast -run TestRightsPage -update")
+		t.Error("docs/reference/generated/rights.md is out of date. Run: go test ./cmd/holdfast -run TestRightsPage -update")
 	}
 }
 

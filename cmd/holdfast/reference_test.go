@@ -29,9 +29,9 @@ import (
 	"holdfast/internal/testsupport/servertest"
 )
 
-const referencePage = "../../docs/reference.md"
+const referencePage = "../../docs/reference/generated/reference.md"
 
-// TestReferencePageIsUpToDate checks docs/reference.md against the commands, flags, constants and
+// TestReferencePageIsUpToDate checks docs/reference/generated/reference.md against the commands, flags, constants and
 // error codes that it is generated from. To regenerate the page, run:
 //
 //	go test ./cmd/holdfast -run TestReferencePage -update
@@ -67,7 +67,7 @@ func TestReferencePageIsUpToDate(t *testing.T) {
 	have := strings.Split(string(want), "\n")
 	for i, line := range strings.Split(got.String(), "\n") {
 		if i >= len(have) || have[i] != line {
-			t.Fatalf("docs/reference.md is out of date from line %d; it should say\n%s\nRun: go test ./cmd/holdfast -run TestReferencePage -update", i+1, line)
+			t.Fatalf("docs/reference/generated/reference.md is out of date from line %d; it should say\n%s\nRun: go test ./cmd/holdfast -run TestReferencePage -update", i+1, line)
 		}
 	}
 }

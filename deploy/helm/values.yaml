@@ -1,4 +1,4 @@
-# Default values for the Holdfast chart. See docs/kubernetes.md for how to run a cluster.
+# Default values for the Holdfast chart. See docs/start/kubernetes.md for how to run a cluster.
 #
 # Setting an option to null selects its default. The exceptions are resources, podSecurityContext,
 # onePodPerMachine and monitoring.dashboard.labels, for which null removes the default.
@@ -18,7 +18,7 @@ drives:
   size: 100Gi
   storageClass: ""            # "" selects the cluster's default storage class
 
-# Volumes on SSDs that hold the metadata, if the drives are on hard disks (docs/hardware.md). They
+# Volumes on SSDs that hold the metadata, if the drives are on hard disks (docs/operate/hardware.md). They
 # cannot be changed later either.
 metadataDrives:
   count: 0
@@ -33,7 +33,7 @@ existingSecret: ""
 # Example: {scheme: 4+2, region: eu-central-1}
 settings: {}
 
-# Buckets, policies, groups and users, in the format of docs/bootstrap.md. Each access key takes its
+# Buckets, policies, groups and users, in the format of docs/operate/bootstrap.md. Each access key takes its
 # secret from a Secret: {access_key: app, secret_key_from: {name: SECRET, key: KEY}}
 bootstrap: {}
 
@@ -64,7 +64,7 @@ tls:
     kind: Issuer              # or ClusterIssuer
   dnsNames: []                # names for the cert-manager certificate; defaults to the service names and domains
 
-# Lets pods sign in with their service accounts (docs/oidc.md). This makes the Kubernetes cluster's
+# Lets pods sign in with their service accounts (docs/operate/oidc.md). This makes the Kubernetes cluster's
 # public keys readable without credentials.
 serviceAccountSignIn: false
 
@@ -127,7 +127,7 @@ podSecurityContext:
     type: RuntimeDefault
 
 # Image with a shell, such as busybox. If it is set, a privileged init container raises the machine's
-# vm.max_map_count to at least 1048576, which large nodes need (docs/hardware.md).
+# vm.max_map_count to at least 1048576, which large nodes need (docs/operate/hardware.md).
 sysctlImage: ""
 
 # DNS domain of the Kubernetes cluster.

@@ -1,7 +1,7 @@
 package health
 
 // Code identifies a kind of problem. Codes are a stable interface. Each one has a row in
-// docs/troubleshooting.md, which explains it.
+// docs/recover/troubleshooting.md, which explains it.
 type Code string
 
 // Problems of nodes.

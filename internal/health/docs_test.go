@@ -11,7 +11,7 @@ import (
 )
 
 func TestTroubleshootingPageExplainsEveryCode(t *testing.T) {
-	page, err := os.ReadFile("../../docs/troubleshooting.md")
+	page, err := os.ReadFile("../../docs/recover/troubleshooting.md")
 	if err != nil {
 		t.Fatal(err)
 	}

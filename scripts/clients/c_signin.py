@@ -1,5 +1,5 @@
 """Tests applications as they run in pods, with an identity provider's token instead of an access
-key and the environment described in docs/oidc.md. The provider is the local program in idp."""
+key and the environment described in docs/operate/oidc.md. The provider is the local program in idp."""
 
 import contextlib
 import json

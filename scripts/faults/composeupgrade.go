@@ -15,7 +15,7 @@ import (
 	"holdfast/scripts/faults/load"
 )
 
-// testUpgrade performs a rolling upgrade under load, following docs/upgrade.md. The nodes are
+// testUpgrade performs a rolling upgrade under load, following docs/operate/upgrade.md. The nodes are
 // upgraded to the most recently built image. The environment variables COMPOSE_FILE and
 // COMPOSE_PROJECT_NAME select the docker-compose project.
 func (c *composeCluster) testUpgrade(ctx context.Context, maxPause time.Duration) error {

@@ -172,7 +172,7 @@ func settings(t *testing.T, r *release) map[string]any {
 
 // TestSettingsAreKnown checks that every rendered setting appears in the generated reference.
 func TestSettingsAreKnown(t *testing.T) {
-	known, err := os.ReadFile("../../docs/reference.md")
+	known, err := os.ReadFile("../../docs/reference/generated/reference.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -288,21 +288,21 @@ func TestAlertsMatchPrometheusRules(t *testing.T) {
 	}
 }
 
-// TestDashboardQueriesDocumentedMetrics checks the dashboard's metrics against docs/monitoring.md.
+// TestDashboardQueriesDocumentedMetrics checks the dashboard's metrics against docs/operate/monitoring.md.
 // Another test checks that page against the server.
 func TestDashboardQueriesDocumentedMetrics(t *testing.T) {
 	text := render(t, values(t, "", "monitoring.dashboard.enabled=true")).configs["holdfast-dashboard"].Data["holdfast.json"]
 	if !json.Valid([]byte(text)) {
 		t.Error("dashboard is not valid JSON")
 	}
-	page, err := os.ReadFile("../../docs/monitoring.md")
+	page, err := os.ReadFile("../../docs/operate/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	queried := regexp.MustCompile(`holdfast_\w+`).FindAllString(text, -1)
 	for _, name := range queried {
 		if !strings.Contains(string(page), "`"+strings.TrimSuffix(name, "_bucket")+"`") {
-			t.Errorf("docs/monitoring.md has no metric %s", name)
+			t.Errorf("docs/operate/monitoring.md has no metric %s", name)
 		}
 	}
 	if len(queried) == 0 {

@@ -237,7 +237,7 @@ func TestPodsServeAcrossRestarts(t *testing.T) {
 }
 
 // removePreviousNode removes the pod's previous node identity after the loss of its volume, as
-// described in docs/kubernetes.md.
+// described in docs/start/kubernetes.md.
 func (p *pod) removePreviousNode(t *testing.T) {
 	t.Helper()
 	var former [][]byte

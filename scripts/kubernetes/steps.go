@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// The commands in this file follow docs/kubernetes.md.
+// The commands in this file follow docs/start/kubernetes.md.
 const (
 	fourPods     = " --set replicas=4,drives.size=1Ti,drives.storageClass=$NAMESPACE"
 	helmInstall  = "helm install holdfast deploy/helm --wait --timeout 10m --set image=$IMAGE" + fourPods

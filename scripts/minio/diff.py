@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Sends the steps in steps.txt to a real MinIO and to Holdfast in MinIO mode, and compares the results.
 
-The table in docs/minio.md lists the known differences. Each row ends in a comment with the names of
+The table in docs/start/minio.md lists the known differences. Each row ends in a comment with the names of
 its steps. The test fails if any other step differs, or if a listed step does not."""
 
 import argparse
@@ -147,7 +147,7 @@ def read_steps():
 
 def read_known():
     """Returns the names of the steps that the manual lists as different."""
-    return {name for names in re.findall(r"^\|.*<!-- (.*) -->", (ROOT / "docs" / "minio.md").read_text(), re.MULTILINE) for name in names.split()}
+    return {name for names in re.findall(r"^\|.*<!-- (.*) -->", (ROOT / "docs" / "start" / "minio.md").read_text(), re.MULTILINE) for name in names.split()}
 
 
 def compare(minio, holdfast, verbose):
@@ -155,14 +155,14 @@ def compare(minio, holdfast, verbose):
     steps, known = read_steps(), read_known()
     failures = 0
     for name in sorted(known - steps.keys()):
-        print(f"FAIL {name}: docs/minio.md lists a step that does not exist")
+        print(f"FAIL {name}: docs/start/minio.md lists a step that does not exist")
         failures += 1
     for name, words in steps.items():
         want, got = minio.run(words), holdfast.run(words)
         if re.match("500|503|no response", got):
             problem = "Holdfast failed"
         elif name in known:
-            problem = "docs/minio.md lists a difference that no longer occurs" if want == got else ""
+            problem = "docs/start/minio.md lists a difference that no longer occurs" if want == got else ""
         else:
             problem = "unknown difference" if want != got else ""
         failures += bool(problem)

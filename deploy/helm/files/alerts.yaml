@@ -1,5 +1,5 @@
 # Prometheus alert rules. The action annotation of each alert describes how to respond. The metrics
-# are documented in docs/monitoring.md. Change the job name to match your scrape configuration.
+# are documented in docs/operate/monitoring.md. Change the job name to match your scrape configuration.
 groups:
   - name: holdfast
     rules:
@@ -11,7 +11,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the cluster has the problem {{ $labels.code }}"
-          action: "Run holdfast admin status for the details and the remedy. See {{ $labels.code }} in docs/troubleshooting.md."
+          action: "Run holdfast admin status for the details and the remedy. See {{ $labels.code }} in docs/recover/troubleshooting.md."
 
       - alert: HoldfastProblem
         expr: max by (code) (holdfast_problems{job="holdfast",severity="warning",code!="redundancy-reduced"}) > 0
@@ -19,7 +19,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "the cluster has the problem {{ $labels.code }}"
-          action: "Run holdfast admin status for the details and the remedy. See {{ $labels.code }} in docs/troubleshooting.md."
+          action: "Run holdfast admin status for the details and the remedy. See {{ $labels.code }} in docs/recover/troubleshooting.md."
 
       - alert: HoldfastRedundancyNotFull
         expr: max(holdfast_problems{job="holdfast",code="redundancy-reduced"}) > 0
@@ -81,7 +81,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} found silently corrupted shards; they are rebuilt automatically"
-          action: "If the cluster ever ran 0.2.0, run holdfast admin scrub --deep. Otherwise test the nodes' memory; see docs/troubleshooting.md."
+          action: "If the cluster ever ran 0.2.0, run holdfast admin scrub --deep. Otherwise test the nodes' memory; see docs/recover/troubleshooting.md."
 
       - alert: HoldfastScrubOverdue
         expr: time() - holdfast_last_scrub_timestamp_seconds{job="holdfast"} > holdfast_scrub_interval_seconds{job="holdfast"} + 14 * 86400 and holdfast_last_scrub_timestamp_seconds{job="holdfast"} > 0

@@ -121,7 +121,7 @@ JSON with the bootstrap file in "file", in which each secret_key_from has become
 {{- /* Rejects invalid combinations of values that the schema cannot detect. */ -}}
 {{- define "holdfast.check" -}}
 {{- $drives := mul .Values.replicas .Values.drives.count -}}
-{{- if not .Values.image }}{{ fail "image is not set: build and push the image (docs/kubernetes.md), then add --set image=REGISTRY/holdfast:TAG" }}{{ end -}}
+{{- if not .Values.image }}{{ fail "image is not set: build and push the image (docs/start/kubernetes.md), then add --set image=REGISTRY/holdfast:TAG" }}{{ end -}}
 {{- if not (regexMatch "^[a-z]([a-z0-9-]*[a-z0-9])?$" .Release.Name) }}{{ fail (printf "the release name %q is not a valid service name: it must start with a letter and contain only lowercase letters, digits and hyphens" .Release.Name) }}{{ end -}}
 {{- if eq (int .Values.replicas) 2 }}{{ fail "replicas is 2: losing one of two nodes would stop the cluster; use 1, or at least 3" }}{{ end -}}
 {{- if eq (int $drives) 2 }}{{ fail "drives.count is 2 with one replica: losing one of two drives would stop the server; use 1, or at least 3" }}{{ end -}}

@@ -8,7 +8,7 @@
 {{- else }}
 {{- if not $there }}
 {{- if not (include "holdfast.online" .) }}
-{{- fail (printf "existingSecret is not set: without access to Kubernetes, as in \"helm template\", the chart would generate new secrets, which could replace the secrets of a running installation. Create a Secret and set existingSecret (docs/kubernetes.md). If the Secret %s exists, copy it to another name instead. For a preview, use --dry-run=server" .Release.Name) }}
+{{- fail (printf "existingSecret is not set: without access to Kubernetes, as in \"helm template\", the chart would generate new secrets, which could replace the secrets of a running installation. Create a Secret and set existingSecret (docs/start/kubernetes.md). If the Secret %s exists, copy it to another name instead. For a preview, use --dry-run=server" .Release.Name) }}
 {{- else if .Release.IsUpgrade }}
 {{- fail (printf "the Secret %s does not exist, and new secrets would not match the stored data: restore it from your backup, or set existingSecret" .Release.Name) }}
 {{- end }}
