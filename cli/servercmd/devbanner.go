@@ -33,6 +33,16 @@ type devBanner struct {
 // RawKey returns Key without base64 padding, as mc requires.
 func (b devBanner) RawKey() string { return strings.TrimRight(b.Key, "=") }
 
+// LoadCommand returns the shell command that exports the variables in the credentials file.
+func (b devBanner) LoadCommand() string {
+	return "set -a; . " + singleQuote(b.CredentialsFile) + "; set +a"
+}
+
+// QuotedCA returns CA as one shell word.
+func (b devBanner) QuotedCA() string { return singleQuote(b.CA) }
+
+func singleQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+
 const devBannerTemplate = `
 Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in {{.Dir}}, scheme {{.Scheme}} ({{if .Parity}}any {{.Parity}}{{else}}no drive{{end}} can fail). Press Ctrl-C to stop the server; the data is kept for the next start.
 
@@ -41,7 +51,7 @@ Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in 
   console      {{.Endpoint}}/-/console/
 {{- end}}
 {{- if .FromEnvironment}}
-  credentials  {{if .InFile}}in {{.CredentialsFile}} (mode 0600). To load them: set -a; . '{{.CredentialsFile}}'; set +a{{else}}from HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD{{end}}
+  credentials  {{if .InFile}}in {{.CredentialsFile}} (mode 0600){{else}}from HOLDFAST_ROOT_USER and HOLDFAST_ROOT_PASSWORD{{end}}
 {{- else}}
   access key   {{.Access}}
   secret key   {{.Secret}}
@@ -50,19 +60,25 @@ Holdfast {{.Version}} is ready. {{.Drives}} drive{{if ne .Drives 1}}s{{end}} in 
   CA           {{.CA}}
 
 AWS CLI
+{{- if .InFile}}
+  {{.LoadCommand}}
+{{- end}}
 {{- if .FromEnvironment}}
   export AWS_ACCESS_KEY_ID="$HOLDFAST_ROOT_USER" AWS_SECRET_ACCESS_KEY="$HOLDFAST_ROOT_PASSWORD" AWS_DEFAULT_REGION={{.Region}}
 {{- else}}
   export AWS_ACCESS_KEY_ID={{.Access}} AWS_SECRET_ACCESS_KEY={{.Secret}} AWS_DEFAULT_REGION={{.Region}}
 {{- end}}
-  export AWS_ENDPOINT_URL={{.Endpoint}} AWS_CA_BUNDLE='{{.CA}}'
+  export AWS_ENDPOINT_URL={{.Endpoint}} AWS_CA_BUNDLE={{.QuotedCA}}
   [ -e demo.key ] || (umask 077; openssl rand 32 > demo.key)
   aws s3 mb s3://demo
   echo hello | aws s3 cp - s3://demo/hello --sse-c AES256 --sse-c-key fileb://demo.key
   aws s3 cp s3://demo/hello - --sse-c AES256 --sse-c-key fileb://demo.key
 
 mc
-  mkdir -p ~/.mc/certs/CAs && cp '{{.CA}}' ~/.mc/certs/CAs/holdfast-dev.pem
+{{- if .InFile}}
+  {{.LoadCommand}}
+{{- end}}
+  mkdir -p ~/.mc/certs/CAs && cp {{.QuotedCA}} ~/.mc/certs/CAs/holdfast-dev.pem
 {{- if .FromEnvironment}}
   mc alias set holdfast {{.Endpoint}} "$HOLDFAST_ROOT_USER" "$HOLDFAST_ROOT_PASSWORD"
 {{- else}}
@@ -73,8 +89,11 @@ mc
   mc cat --enc-c "holdfast/demo/={{.RawKey}}" holdfast/demo/hello-mc
 
 boto3 (python3)
+{{- if .InFile}}
+  # Run this in the shell before you start python3: {{.LoadCommand}}
+{{- end}}
   import base64, boto3, botocore.config{{if .FromEnvironment}}, os{{end}}
-  s3 = boto3.client("s3", endpoint_url="{{.Endpoint}}", verify="{{.CA}}", region_name="{{.Region}}",
+  s3 = boto3.client("s3", endpoint_url="{{.Endpoint}}", verify={{printf "%q" .CA}}, region_name="{{.Region}}",
                     config=botocore.config.Config(signature_version="s3v4"),  # otherwise boto3 presigns with Signature Version 2
 {{- if .FromEnvironment}}
                     aws_access_key_id=os.environ["HOLDFAST_ROOT_USER"], aws_secret_access_key=os.environ["HOLDFAST_ROOT_PASSWORD"])

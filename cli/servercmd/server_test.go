@@ -6,7 +6,9 @@ import (
 	"io/fs"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -114,6 +116,34 @@ func TestDevBannerHidesPasswordWithoutTerminal(t *testing.T) {
 	}
 	if text := b.String(); strings.Contains(text, "pass-word") || !strings.Contains(text, ". '/x/credentials'") || !strings.Contains(text, "$HOLDFAST_ROOT_PASSWORD") {
 		t.Error(text)
+	}
+}
+
+// TestDevBannerBlocksLoadCredentials checks that each example works when it is pasted on its own.
+func TestDevBannerBlocksLoadCredentials(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "Ann's $HOME")
+	if err := os.WriteFile(file, []byte("HOLDFAST_ROOT_PASSWORD=pass-word\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var b bytes.Buffer
+	if err := (devBanner{FromEnvironment: true, InFile: true, CredentialsFile: file}).print(&b); err != nil {
+		t.Fatal(err)
+	}
+	blocks := 0
+	for block := range strings.SplitSeq(b.String(), "\n\n") {
+		before, _, uses := strings.Cut(block, "HOLDFAST_ROOT_")
+		if !uses {
+			continue
+		}
+		blocks++
+		load := regexp.MustCompile(`set -a;.*`).FindString(before)
+		out, err := exec.CommandContext(t.Context(), "sh", "-c", load+"\nprintenv HOLDFAST_ROOT_PASSWORD").Output()
+		if err != nil || string(out) != "pass-word\n" {
+			t.Errorf("this block does not load the credentials before it uses them (%v):\n%s", err, block)
+		}
+	}
+	if blocks != 3 {
+		t.Errorf("%d blocks use the credentials, want 3", blocks)
 	}
 }
 
