@@ -25,7 +25,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -226,6 +226,15 @@ minio-image:
 # Compares MinIO mode with a real MinIO. No tier includes it, because minio and mc must be on PATH.
 minio-diff:
 	scripts/minio/diff.py
+
+# Measures Holdfast and MinIO, and regenerates the figures in the README, the performance page and the
+# chart. It needs root and an idle machine. ONLY=wide,disks repeats these setups and keeps the other
+# results. SMOKE=1 runs each case very briefly, and leaves the manual unchanged.
+MINIO ?= minio
+benchmark: export CGO_ENABLED := 0
+benchmark:
+	go build -trimpath -o bin/ ./cmd/holdfast ./scripts/bench
+	bin/bench publish --start bin/holdfast --minio '$(MINIO)' --results bin/benchmark $(if $(ONLY),--only $(ONLY)) $(if $(SMOKE),--smoke)
 
 # Builds archives, packages, SBOMs and checksums in ./dist. For one platform: make dist
 # ONLY=linux/amd64

@@ -203,7 +203,8 @@ func TestRoundsAlternateBetweenEndpoints(t *testing.T) {
 		}
 	})}
 	b.cases = []benchCase{{name: "stat", op: opStat, size: o.small, clients: 1}}
-	r, err := b.run(t.Context())
+	r := newResult(b)
+	err = b.run(t.Context(), r)
 	if err != nil {
 		t.Fatal(err)
 	}

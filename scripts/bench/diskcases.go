@@ -133,7 +133,14 @@ func (d *deployment) runTimedLoad(ctx context.Context, op operation, objects obj
 	}
 	limited, cancel := context.WithTimeout(ctx, d.duration)
 	defer cancel()
+	pids := processTree(d.target.pids)
+	cpu, memory := cpuSeconds(pids), watchMemory(pids)
 	row, err := d.runLoad(limited, op, objects, clients)
+	s := &sample{Operations: row.operations, Bytes: row.bytes, Seconds: row.elapsed.Seconds(), ServerCPU: cpuSeconds(pids) - cpu}
+	s.ResidentMiB, s.AnonymousMiB = memory.stop()
+	if l := row.latencies; err == nil {
+		s.P50ms, s.P99ms, row.sample = milliseconds(l[len(l)/2]), milliseconds(l[len(l)*99/100]), s
+	}
 	after, countErr := d.disks.Counts()
 	row.counts = after.Sub(before)
 	return row, errors.Join(err, countErr, ctx.Err())

@@ -68,6 +68,8 @@ type diskOptions struct {
 	cases     []diskCase
 	duration  time.Duration
 	dir, args string
+	rounds    int
+	json      string
 }
 
 func parseDiskFlags(args []string) (*diskOptions, error) {
@@ -88,6 +90,8 @@ func parseDiskFlags(args []string) (*diskOptions, error) {
 	fs.StringVar(&o.args, "start-args", clusterArgs, "extra arguments for each holdfast server")
 	fs.StringVar(&o.dir, "dir", "", "`directory` in which to keep the server logs and, during the run, the disk images (default: a temporary directory)")
 	fs.DurationVar(&o.duration, "for", 6*time.Second, "duration of each PUT or GET measurement")
+	fs.IntVar(&o.rounds, "rounds", 1, "number of rounds; the products alternate")
+	fs.StringVar(&o.json, "json", "", "write the PUT and GET rounds of one layout as JSON to this `file`")
 	layouts := fs.String("layouts", "server,cluster", "comma-separated layouts to measure")
 	ssd := fs.Bool("ssd", true, "give each node of the cluster an SSD; --ssd=false keeps the metadata on the hard disks")
 	cases := fs.String("cases", ".", "`regexp` of the cases to run")
@@ -114,6 +118,10 @@ func parseDiskFlags(args []string) (*diskOptions, error) {
 		return nil, fmt.Errorf("unexpected argument %q", fs.Arg(0))
 	case len(o.products) == 0:
 		return nil, errors.New("--start or --minio is required (see --help)")
+	case o.rounds < 1:
+		return nil, fmt.Errorf("invalid --rounds %d: must be at least 1", o.rounds)
+	case o.json != "" && len(o.layouts) > 1:
+		return nil, errors.New("--json requires a single layout in --layouts")
 	case len(o.cases) == 0:
 		return nil, fmt.Errorf("no case matches %s", filter)
 	}
@@ -167,12 +175,16 @@ func (o *diskOptions) measureAll(ctx context.Context, out io.Writer) (err error)
 	defer func() { err = errors.Join(err, lab.disks.Unmount()) }()
 	for _, layout := range o.layouts {
 		var rows []diskRow
-		for _, p := range o.products {
+		for turn := range o.rounds * len(o.products) {
+			p := o.products[turn%len(o.products)]
 			var measured []diskRow
 			measured, err = (&deployment{diskLab: lab, layout: layout, product: p}).measure(ctx)
 			if rows = append(rows, measured...); err != nil {
 				break
 			}
+		}
+		if o.json != "" {
+			err = errors.Join(err, writeJSON(o.json, out, o.toResult(rows)))
 		}
 		fmt.Fprintf(out, "\n%s: %d × %d disks, %d+2, metadata SSD: %t\n", layout.name, layout.nodes, layout.disksPerNode, layout.k, layout.ssd)
 		if err = errors.Join(err, printDiskTable(out, o.cases, rows)); err != nil {
@@ -180,6 +192,20 @@ func (o *diskOptions) measureAll(ctx context.Context, out io.Writer) (err error)
 		}
 	}
 	return nil
+}
+
+// toResult converts the rows of timed loads to the form that the main benchmark reports.
+func (o *diskOptions) toResult(rows []diskRow) *result {
+	r := &result{Date: time.Now().UTC().Format(time.RFC3339), Machine: describeMachine(), Command: os.Args}
+	for _, p := range o.products {
+		r.Targets = append(r.Targets, p.name)
+	}
+	for _, w := range rows {
+		if w.sample != nil {
+			r.addSample(benchCase{name: w.name, op: opPut, size: w.bytes / w.operations}, slices.Index(r.Targets, w.product), w.sample)
+		}
+	}
+	return r
 }
 
 // diskRow is the result of one case for one product.
@@ -191,6 +217,7 @@ type diskRow struct {
 	latencies     []time.Duration // sorted; empty for a rebuild or scrub
 	counts        harddisk.Counts // zero if the disks also did other work
 	note          string
+	sample        *sample // nil unless the case is a timed load
 }
 
 const diskTableHeader = "case\tproduct\top/s\tMB/s\tp50 ms\tp99 ms\tseeks\tflushes\tkB read\tkB written\tdisk ms\tnote"

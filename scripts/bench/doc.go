@@ -52,4 +52,9 @@
 // (disks.go). Each Put case starts with empty disks. Each Get, rebuild and scrub case starts with
 // restarted servers and an empty page cache, and a Get case reads each object at most once. Setup
 // runs with the model's delays turned off.
+//
+// # Published figures
+//
+// The publish subcommand, which `make benchmark` runs, starts this program once for each setup in
+// publish.go. It writes the results into the README, the performance page and the chart.
 package main

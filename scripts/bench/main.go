@@ -46,7 +46,7 @@ Connections go to the nodes round-robin. --other-cmd runs once per node: {addres
 
   go run ./scripts/bench disks --help
 
-describes the benchmark on simulated hard disks.
+describes the benchmark on simulated hard disks, and "make benchmark" regenerates the published figures.
 
 `
 
@@ -67,6 +67,7 @@ type options struct {
 	listClients       int
 	duration, warm    time.Duration
 	maxIdleWait, idle time.Duration
+	settle            time.Duration
 	rounds            int
 	small, large      int64
 	smallN            int
@@ -127,6 +128,7 @@ func parseFlags(args []string) (*options, error) {
 	fs.DurationVar(&o.duration, "for", 4*time.Second, "duration of each measurement (one case, endpoint and round)")
 	fs.DurationVar(&o.warm, "warm", 500*time.Millisecond, "warm-up time before each measurement")
 	fs.DurationVar(&o.maxIdleWait, "quiet", 5*time.Second, "maximum time to wait for both servers to become idle before a measurement")
+	fs.DurationVar(&o.settle, "settle", 0, "time to wait after the servers are ready, so that a new cluster can connect to all its drives")
 	fs.DurationVar(&o.idle, "idle", 5*time.Second, "duration of the final idle measurement; 0 skips it")
 	fs.IntVar(&o.rounds, "rounds", 3, "number of rounds per case; the table shows medians")
 	fs.Int64Var(&o.small, "small", 4<<10, "size of a small object in bytes")
@@ -175,6 +177,9 @@ func run(args []string, out io.Writer) (err error) {
 	if len(args) > 0 && args[0] == disksCommand {
 		return runDisks(args[1:], out)
 	}
+	if len(args) > 0 && args[0] == publishCommand {
+		return runPublish(args[1:], out)
+	}
 	o, err := parseFlags(args)
 	if err != nil {
 		return err
@@ -201,14 +206,16 @@ func run(args []string, out io.Writer) (err error) {
 		return err
 	}
 	b := &bench{options: o, targets: targets, cases: cases, progress: os.Stderr}
-	result, err := b.run(ctx)
-	if err != nil {
+	if err := sleepOrFail(ctx, o.settle, nil); err != nil {
 		return err
 	}
-	if o.json != "" {
-		if err := writeJSON(o.json, out, result); err != nil {
-			return err
-		}
+	result := newResult(b)
+	err = b.run(ctx, result)
+	if o.json != "" && len(result.Rows) > 0 { // also after a failure, to keep the finished cases
+		err = errors.Join(err, writeJSON(o.json, out, result))
+	}
+	if err != nil {
+		return err
 	}
 	if o.json != "-" {
 		result.printTable(out)
@@ -216,7 +223,7 @@ func run(args []string, out io.Writer) (err error) {
 	return nil
 }
 
-func writeJSON(path string, out io.Writer, r *result) error {
+func writeJSON(path string, out io.Writer, r any) error {
 	text, err := json.MarshalIndent(r, "", "  ")
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ type sample struct {
 	Bytes        int64   `json:"bytes"`
 	Entries      int64   `json:"entries"` // objects accessed or keys listed
 	Seconds      float64 `json:"seconds"`
+	Rate         float64 `json:"rate"` // in the case's unit; set by addSample
 	ServerCPU    float64 `json:"server_cpu_seconds"`
 	ClientCPU    float64 `json:"client_cpu_seconds"`
 	OtherCPU     float64 `json:"other_cpu_seconds"` // used by all other processes
@@ -104,12 +105,15 @@ func describeMachine() string {
 
 // addSample records a measurement and updates the medians of its case.
 func (r *result) addSample(bc benchCase, target int, s *sample) {
-	if n := len(r.Rows); n == 0 || r.Rows[n-1].Case != bc.name {
+	at := slices.IndexFunc(r.Rows, func(w *row) bool { return w.Case == bc.name })
+	if at < 0 {
+		at = len(r.Rows)
 		unit, cpu := bc.units()
 		r.Rows = append(r.Rows, &row{Case: bc.name, Unit: unit, CPUUnit: cpu, k: bc,
 			Rounds: make([][]*sample, len(r.Targets)), Medians: make([]metrics, len(r.Targets))})
 	}
-	w := r.Rows[len(r.Rows)-1]
+	w := r.Rows[at]
+	s.Rate = s.metrics(bc).Rate
 	w.Rounds[target] = append(w.Rounds[target], s)
 	medianOf := func(f func(metrics) float64) float64 {
 		var all []float64

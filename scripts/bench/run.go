@@ -40,7 +40,8 @@ const idleCores = 0.15
 // idleCoresPerNode is the idle threshold per node, which applies to clusters.
 const idleCoresPerNode = 0.05
 
-func (b *bench) run(ctx context.Context) (*result, error) {
+// run measures all cases and records each measurement in r.
+func (b *bench) run(ctx context.Context, r *result) error {
 	var key [32]byte
 	_, _ = rand.Read(key[:]) // never fails
 	b.ssec = ssecHeaders(key)
@@ -54,7 +55,7 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 	for _, t := range b.targets {
 		fmt.Fprintf(b.progress, "populating %s at %s\n", t.name, t.endpoint)
 		if err := b.populateBucket(ctx, t); err != nil {
-			return nil, fmt.Errorf("%s: %w", t.name, err)
+			return fmt.Errorf("%s: %w", t.name, err)
 		}
 	}
 	if b.webhook {
@@ -63,20 +64,19 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 			defer h.server.Close()
 		}
 		if err != nil {
-			return nil, err
+			return err
 		}
 		defer func() { fmt.Fprintf(b.progress, "webhook received %d events\n", h.events.Load()) }()
 	}
-	r := newResult(b)
 	for _, k := range b.cases {
 		for round := range b.rounds {
 			for i, t := range b.targets {
 				if err := b.waitIdle(ctx); err != nil {
-					return nil, err
+					return err
 				}
 				s, err := b.measure(ctx, t, k, fmt.Sprintf("put/%s/%d/", k.name, round))
 				if err != nil {
-					return nil, fmt.Errorf("%s, %s: %w", t.name, k.name, err)
+					return fmt.Errorf("%s, %s: %w", t.name, k.name, err)
 				}
 				r.addSample(k, i, s)
 				fmt.Fprintf(b.progress, "%-24s round %d  %-10s %s\n", k.name, round+1, t.name, s.formatProgress(k))
@@ -85,15 +85,15 @@ func (b *bench) run(ctx context.Context) (*result, error) {
 	}
 	if b.idle > 0 {
 		if err := b.measureIdle(ctx, r); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	for _, t := range b.targets {
 		if err := b.deleteBucket(t); err != nil {
-			return nil, fmt.Errorf("%s: %w", t.name, err)
+			return fmt.Errorf("%s: %w", t.name, err)
 		}
 	}
-	return r, nil
+	return nil
 }
 
 func (b *bench) path(key string) string {
