@@ -15,6 +15,7 @@ import (
 	"holdfast/exchange/client"
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
+	"holdfast/identity/ldap"
 	"holdfast/identity/oidc"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/release"
@@ -28,13 +29,19 @@ func (s *server) newAccessStore() (*access.Store, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--oidc-ca: %w", err)
 	}
+	var directory *ldap.Directory
+	if s.cfg.LDAP.Enabled() {
+		if directory, err = ldap.New(s.cfg.LDAP); err != nil {
+			return nil, err
+		}
+	}
 	sessions := s.cfg.keys.SessionSecrets
 	if s.cfg.SecretMayBePublic {
 		sessions = nil
 	}
 	return access.New(access.Config{
 		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: sessions, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
-		Level: func() release.Level { return s.directory.View().Level },
+		Directory: directory, Level: func() release.Level { return s.directory.View().Level },
 	})
 }
 
@@ -83,6 +90,7 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 		Options: importer.ServerOptions{
 			AnyRegion: s.cfg.AnyRegion, IgnoreACLs: s.cfg.IgnoreACLs, PlaceholderRoles: s.cfg.PlaceholderRoles, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
 			PostSignatureV2: s.cfg.PostSignatureV2, CORSOrigins: s.cfg.CORSOrigins, Domains: s.cfg.Domains,
+			LDAP: s.cfg.LDAP.Enabled(), NestedGroups: s.cfg.LDAP.NestedGroups,
 		},
 		CheckMasterKey: func(ctx context.Context, keyID string) error {
 			return kms.CheckKey(ctx, keys, s.cfg.kmsNames(accessStore.FirstAccount().ID), keyID)

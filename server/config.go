@@ -19,6 +19,7 @@ import (
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
+	"holdfast/identity/ldap"
 	"holdfast/identity/oidc"
 	"holdfast/internal/audit"
 	"holdfast/internal/release"
@@ -79,6 +80,8 @@ type Config struct {
 	// OIDCCAFile is the path of an optional PEM file with additional CA certificates. The server
 	// trusts these CAs and the system roots when it connects to any identity provider.
 	OIDCCAFile string
+	// LDAP is the directory whose users can sign in. The zero value disables it.
+	LDAP ldap.Config
 	// BlockSSEC rejects SSE-C uploads, except to buckets that explicitly allow them.
 	BlockSSEC bool
 	// TrustedProxies lists the TLS-terminating proxies whose X-Forwarded-* headers are trusted.

@@ -74,7 +74,11 @@ func (c *Config) shareableSettings() map[string]any {
 		"MemoryLimit": c.MemoryLimit, "MetricsTokenIsSet": c.MetricsToken != "", "SecretIsSet": !c.Secret.IsZero(),
 		"Audit":     map[string]any{"Dir": c.Audit.Dir, "TotalBytes": c.Audit.TotalBytes, "Required": c.Audit.Required, "Targets": c.Audit.Targets},
 		"Bootstrap": map[string]any{"Path": c.Bootstrap.Path, "Buckets": c.Bootstrap.Buckets},
-		"SignIn":    map[string]any{"Issuer": urlOrigin(c.SignIn.Issuer), "Role": c.SignIn.Role, "PolicyClaim": c.SignIn.PolicyClaim, "Scopes": c.SignIn.Scopes},
+		"LDAP": map[string]any{
+			"URLs": c.LDAP.URLs, "Plaintext": c.LDAP.Plaintext, "SkipVerify": c.LDAP.SkipVerify, "UserBases": c.LDAP.UserBases, "UserFilter": c.LDAP.UserFilter,
+			"GroupBases": c.LDAP.GroupBases, "GroupFilter": c.LDAP.GroupFilter, "NestedGroups": c.LDAP.NestedGroups,
+		},
+		"SignIn": map[string]any{"Issuer": urlOrigin(c.SignIn.Issuer), "Role": c.SignIn.Role, "PolicyClaim": c.SignIn.PolicyClaim, "Scopes": c.SignIn.Scopes},
 	}
 	if c.Scheme.K > 0 { // otherwise the server chooses a scheme, which the status shows
 		settings["Scheme"] = c.Scheme.String()

@@ -21,14 +21,20 @@ type opsHandler struct {
 	console http.Handler
 	// token is the bearer token for /-/metrics. If it is empty, only loopback clients have access.
 	token string
-	// signIn holds the OpenID Connect sign-in settings. They are served without authentication,
+	// signIn holds the sign-in settings. They are served without authentication,
 	// because the console needs them before the user has signed in.
-	signIn oidc.SignIn
+	signIn signInOptions
 	// checkReadiness returns two lists: the reasons why this server is not ready, and the problems
 	// that affect the whole cluster.
 	checkReadiness func(r *http.Request) (reasons, degraded []string)
 	// stopping is set when the server starts to shut down.
 	stopping atomic.Bool
+}
+
+// signInOptions is the response body of /-/oidc.
+type signInOptions struct {
+	oidc.SignIn
+	LDAP bool `json:"ldap,omitempty"` // directory users can sign in
 }
 
 // OperationsPrefix is the path prefix of the operational endpoints.

@@ -142,7 +142,7 @@ func TestSignInSettingsArePublic(t *testing.T) {
 		`{"issuer":"https://id.example.com","client_id":"holdfast","scopes":["openid"],"role_arn":"arn:aws:iam::123456789012:role/staff"}`: {
 			Issuer: "https://id.example.com", ClientID: "holdfast", Scopes: []string{"openid"}, Role: "arn:aws:iam::123456789012:role/staff"},
 	} {
-		o.signIn = s
+		o.signIn = signInOptions{SignIn: s}
 		w := httptest.NewRecorder()
 		o.ServeHTTP(w, httptest.NewRequest("GET", "/-/oidc", nil))
 		if got := strings.TrimSpace(w.Body.String()); w.Code != 200 || got != want {

@@ -17,7 +17,8 @@ func (s *server) newOperator(accessStore *access.Store) (*operations.Operator, e
 	c, n := s.core, s.network
 	cfg := operations.Config{
 		Metadata: c.meta, Layout: s.directory, Repair: c.repair, Rebalance: c.rebalance, Groups: c.storage.host, Healed: c.storage.opener.RepairCount,
-		Replicas: c.replicas.Progress, Condition: s.condition, RepairAfter: s.cfg.Network.RepairAfter, ReclaimAfter: s.cfg.ReclaimAfter, Secrets: s.cfg.keys,
+		Replicas: c.replicas.Progress, Condition: func() operations.Condition { return s.condition(accessStore) },
+		RepairAfter: s.cfg.Network.RepairAfter, ReclaimAfter: s.cfg.ReclaimAfter, Secrets: s.cfg.keys,
 		History: s.metrics.History, ReplicationStats: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
 		Traces: &s.frontend.traces, Check: func(ctx context.Context) (health.List, error) { return s.exchangeProblems(ctx, accessStore) },
 	}

@@ -25,7 +25,7 @@ import (
 )
 
 // condition returns this node's problems, which are shown in the cluster status.
-func (s *server) condition() operations.Condition {
+func (s *server) condition(accessStore *access.Store) operations.Condition {
 	now := time.Now()
 	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
 	for _, d := range s.core.storage.drivesWithLostShards() {
@@ -39,6 +39,9 @@ func (s *server) condition() operations.Condition {
 		c.Problems = append(c.Problems, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
 	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), s.core.storage.snapshotProblems(), passwordProblems(s.cfg.Root))
+	for _, problem := range accessStore.DirectoryProblems() {
+		c.Problems.Add(health.LDAPFailing, health.Subject{}, "Check the directory and the --ldap-* flags with `holdfast admin ldap check USER`", "%s", problem)
+	}
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }

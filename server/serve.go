@@ -202,7 +202,7 @@ func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	if err != nil {
 		return nil, Ready{}, err
 	}
-	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: s.cfg.SignIn, checkReadiness: s.checkReadiness}
+	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: signInOptions{s.cfg.SignIn, s.cfg.LDAP.Enabled()}, checkReadiness: s.checkReadiness}
 	s.frontend = &frontend{domains: s.cfg.Domains, operations: ops, httpsOnly: s.cfg.HTTPSOnly}
 	if !s.cfg.Network.Enabled() {
 		s.frontend.holdUntil = time.Now().Add(maxStartHold)
@@ -353,7 +353,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	s.onShutdown(stageAccess, startBackground(accessStore.Run, s.metrics.RecordHistory))
+	s.onShutdown(stageAccess, startBackground(accessStore.Run, accessStore.RunDirectory, s.metrics.RecordHistory))
 	names := s.cfg.kmsNames(accessStore.FirstAccount().ID)
 	keys, masters, err := s.openKMS(c.meta)
 	if err != nil {

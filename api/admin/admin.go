@@ -101,8 +101,8 @@ type Config struct {
 	MasterKeys MasterKeys
 	// Secrets rotates the cluster secret. If nil, the endpoints for secret rotation are disabled.
 	Secrets Secrets
-	// Tokens verifies tokens issued by identity providers. If nil, the oidc/test endpoint is
-	// disabled.
+	// Tokens verifies tokens issued by identity providers. If nil, the oidc/test and ldap/check
+	// endpoints are disabled.
 	Tokens *access.Store
 	// Imports copies buckets from other stores. If nil, the endpoints for imports are disabled.
 	Imports *importer.Importer
@@ -172,7 +172,7 @@ func (c *Config) routes() []*route {
 	add(c.Simulator != nil && c.Subjects != nil, Simulate.route)
 	add(c.MasterKeys != nil, masterKeyRoutes()...)
 	add(c.Secrets != nil, secretRoutes()...)
-	add(c.Tokens != nil, TestToken.route)
+	add(c.Tokens != nil, TestToken.route, CheckLDAP.route)
 	add(c.Imports != nil, importRoutes()...)
 	add(c.Replication != nil, replicationRoutes()...)
 	add(c.Sources != nil, sourceRoutes()...)

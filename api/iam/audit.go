@@ -16,9 +16,13 @@ func (c *call) runMutation(op *operation) error {
 		return newAPIError(codeUnavailable, "Changes are rejected because the audit log cannot be written. Free disk space for the audit log.")
 	}
 	e := auditing.EntryFromContext(c.ctx)
-	e.Changes, e.Before = true, c.entitySnapshot()
-	err := op.handle(c)
-	e.After = c.entitySnapshot()
+	e.Changes = true
+	err := c.resolveDirectoryNames(op)
+	if err == nil {
+		e.Before = c.entitySnapshot()
+		err = op.handle(c)
+		e.After = c.entitySnapshot()
+	}
 	c.logChange(err)
 	return err
 }

@@ -76,6 +76,9 @@ func (c *call) writeEntityFields(e *access.Entity, withTags bool) {
 	if e.IsDisabled() {
 		x.Boolean("Disabled", true) // Disabled is a Holdfast extension
 	}
+	if e.LDAP != nil {
+		x.ElemIfNotEmpty("Inactive", e.LDAP.Inactive) // Inactive is a Holdfast extension
+	}
 	if e.Kind == access.Role {
 		x.writeDocument("AssumeRolePolicyDocument", c.s.cfg.Store.TrustDocument(c.ctx, e))
 		x.ElemIfNotEmpty("Description", e.Description)

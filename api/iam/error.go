@@ -24,7 +24,8 @@ const (
 	codeNotImplemented   = "NotImplemented"
 	codeRequestTooLarge  = "RequestEntityTooLarge"
 	codeServiceFailure   = "ServiceFailure"
-	codeUnavailable      = "ServiceUnavailable"
+	codeUnavailable      = access.CodeUnavailable
+	codeMissingParameter = "MissingParameter"
 	codeBadSignature     = "SignatureDoesNotMatch"
 )
 
@@ -36,7 +37,7 @@ func newAPIError(code, format string, args ...any) error {
 var statusByCode = map[string]int{
 	access.CodeNoSuchEntity: 404, access.CodeAlreadyExists: 409, access.CodeDeleteConflict: 409, access.CodeLimitExceeded: 409, access.CodeConcurrent: 409,
 	codeAccessDenied: 403, codeMissingToken: 403, codeBadSignature: 403, "ExpiredToken": 403, "RequestTimeTooSkewed": 403, "InvalidToken": 403,
-	oidc.CodeRejected: 403, codeNotImplemented: 501, codeServiceFailure: 500, codeUnavailable: 503, codeRequestTooLarge: 413,
+	oidc.CodeRejected: 403, codeNotImplemented: 501, codeServiceFailure: 500, codeUnavailable: 503, codeRequestTooLarge: 413, access.CodeThrottling: 429,
 }
 
 // writeError writes the error response for err.

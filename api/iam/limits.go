@@ -21,7 +21,7 @@ import (
 // As on AWS, a role session without a session policy can administer IAM if the role allows it. Keys
 // created by such a session expire with the credentials that assumed the role, not with the
 // session. Otherwise an administrator who signs in with OpenID Connect could not give a user a
-// long-lived key.
+// long-lived key. The same applies to the session that a directory user obtains with a password.
 
 // checkIAMCaller returns an error if op is not allowed with the type of credentials that signed the
 // request.
@@ -43,9 +43,9 @@ func (c *call) checkIAMCaller(op *operation) error {
 var issuerTrustActions = []string{"CreateOpenIDConnectProvider", "AddClientIDToOpenIDConnectProvider", "UpdateOpenIDConnectProviderThumbprint"}
 
 // isOwnSession reports whether caller is a session that an IAM user or root user created for
-// itself, without assuming a role.
+// itself with an access key, without assuming a role.
 func isOwnSession(caller *access.Identity) bool {
-	return caller.Temporary && (caller.Type == policy.User || caller.IsRoot())
+	return caller.Temporary && (caller.Type == policy.User || caller.IsRoot()) && !caller.IsDirectorySignIn()
 }
 
 // revokesKey reports whether the request deletes or disables an access key.

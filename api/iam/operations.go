@@ -19,6 +19,8 @@ func operationTable() map[string]operation {
 		"sts AssumeRole": {handle: (*call).assumeRole, skipAuthorization: true, returnsSecret: true},
 		// The handler checks only the role's trust policy.
 		"sts " + actionWebIdentity: {handle: (*call).assumeRoleWithWebIdentity, skipAuthorization: true, allowUnsigned: true, returnsSecret: true},
+		// The directory checks the password.
+		"sts " + actionLDAP: {handle: (*call).assumeRoleWithLDAPIdentity, skipAuthorization: true, allowUnsigned: true, returnsSecret: true},
 
 		"iam GetAccountSummary":  {handle: (*call).getAccountSummary},
 		"iam ListAccountAliases": {handle: (*call).listAccountAliases},

@@ -16,6 +16,8 @@ func (s *Server) Permissions() []permissions.Row {
 		service, action, _ := strings.Cut(name, " ")
 		row := permissions.Row{API: strings.ToUpper(service), Route: action, Permission: service + ":NAME of the operation", Resource: "the requested resource, in the caller's account"}
 		switch {
+		case action == actionLDAP:
+			row.Permission, row.Resource = "the password of a directory user who has a policy", "the user"
 		case op.allowUnsigned:
 			row.Permission, row.Resource = "an identity provider token that the role's trust policy accepts", "role"
 		case action == "AssumeRole":

@@ -312,6 +312,9 @@ func (c *call) authorize(op *operation) error {
 func (c *call) authorizeResource(target resource) error {
 	action := c.service + ":" + c.action
 	req := policy.Request{Action: action, Resource: policy.Resource{ARN: target.arn}, Principal: c.caller.Principal, Keys: c.conditionKeys(target.tags), Time: c.s.cfg.Now()}
+	if target.arn == c.caller.ARN && c.caller.MayManageOwnKeys(c.action, req.Keys, req.Time) {
+		return nil
+	}
 	if d := policy.Evaluate(&req, &policy.Policies{Identity: c.caller.Policies, Session: c.caller.Session}); !d.Allowed() {
 		return c.accessDeniedError(action, cmp.Or(target.displayARN, target.arn), d)
 	}

@@ -142,14 +142,14 @@ func (c *call) assumeRole() error {
 		}
 	}
 	longest := time.Duration(role.MaxSession) * time.Second
-	if c.caller.Type == policy.AssumedRole || c.caller.Type == policy.Federated {
+	if c.caller.Type == policy.AssumedRole || c.caller.Type == policy.Federated || c.caller.IsDirectorySignIn() {
 		longest = min(longest, maxChainedDuration)
 	}
 	if terms.Duration, err = c.sessionDuration(defaultRoleDuration, longest); err != nil {
 		return err
 	}
 	terms.KeyExpires, terms.NotAfter = c.maxKeyExpiry(), c.caller.Expires
-	terms.Lineage = c.caller.Lineage.Extend(c.accessKey)
+	terms.Lineage, terms.Caller = c.caller.Lineage.Extend(c.accessKey), c.caller
 	s, err := c.s.cfg.Store.NewRoleSession(c.ctx, role, terms)
 	// The store reports an invalid tag using an IAM error code. Translate that code to its STS
 	// equivalent.

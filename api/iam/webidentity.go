@@ -19,7 +19,7 @@ const (
 )
 
 // IsUnsignedSTSRequest reports whether r is unsigned and looks like an STS request. A request looks
-// like one if its query string has Action=AssumeRoleWithWebIdentity, or if it is a POST of a
+// like one if its query string has an Action that needs no signature, or if it is a POST of a
 // URL-encoded form. S3 does not use such forms.
 func IsUnsignedSTSRequest(r *http.Request) bool {
 	if r.Header.Get("Authorization") != "" {
@@ -31,7 +31,8 @@ func IsUnsignedSTSRequest(r *http.Request) bool {
 			return true
 		}
 	}
-	return (r.Method == http.MethodPost || r.Method == http.MethodGet) && strings.Contains(r.URL.RawQuery, "Action="+actionWebIdentity)
+	return (r.Method == http.MethodPost || r.Method == http.MethodGet) &&
+		(strings.Contains(r.URL.RawQuery, "Action="+actionWebIdentity) || strings.Contains(r.URL.RawQuery, "Action="+actionLDAP))
 }
 
 // assumeRoleWithWebIdentity creates a session for a caller who presents a token from an identity

@@ -29,18 +29,18 @@ func (s *Server) callTable() map[string]call {
 		"PUT set-user-status": {action: policy.AdminEnableUser, handle: s.setUserStatus, mutates: true},
 
 		"PUT add-service-account": {
-			action: policy.AdminCreateServiceAccount, handle: s.addServiceAccount,
+			action: policy.AdminCreateServiceAccount, ownKeys: "CreateAccessKey", handle: s.addKeyHandler(s.keyOwner),
 			encryptedRequest: true, encryptedResponse: true, mutates: true,
 		},
 		"POST update-service-account": {
-			action: policy.AdminUpdateServiceAccount, handle: s.updateServiceAccount,
+			action: policy.AdminUpdateServiceAccount, ownKeys: "UpdateAccessKey", handle: s.updateServiceAccount,
 			encryptedRequest: true, mutates: true, noContent: true,
 		},
 		"GET list-service-accounts":     {action: policy.AdminListServiceAccounts, handle: s.listServiceAccounts, encryptedResponse: true},
 		"GET list-access-keys-bulk":     {action: policy.AdminListServiceAccounts, handle: s.listKeys, encryptedResponse: true},
-		"GET info-service-account":      {action: policy.AdminListServiceAccounts, handle: s.getServiceAccount, encryptedResponse: true},
-		"GET info-access-key":           {action: policy.AdminListServiceAccounts, handle: s.getServiceAccount, encryptedResponse: true},
-		"DELETE delete-service-account": {action: policy.AdminRemoveServiceAccount, handle: s.removeServiceAccount, mutates: true, noContent: true},
+		"GET info-service-account":      {action: policy.AdminListServiceAccounts, ownKeys: "ListAccessKeys", handle: s.getServiceAccount, encryptedResponse: true},
+		"GET info-access-key":           {action: policy.AdminListServiceAccounts, ownKeys: "ListAccessKeys", handle: s.getServiceAccount, encryptedResponse: true},
+		"DELETE delete-service-account": {action: policy.AdminRemoveServiceAccount, ownKeys: "DeleteAccessKey", handle: s.removeServiceAccount, mutates: true, noContent: true},
 
 		"GET group":                {action: policy.AdminGetGroup, handle: s.groupInfo},
 		"GET groups":               {action: policy.AdminListGroups, handle: s.listGroups},
@@ -61,6 +61,22 @@ func (s *Server) callTable() map[string]call {
 			encryptedRequest: true, encryptedResponse: true, mutates: true,
 		},
 		"GET idp/builtin/policy-entities": {action: policy.AdminListUserPolicies, handle: s.policyEntities, encryptedResponse: true},
+
+		"POST idp/ldap/policy/attach": {
+			action: policy.AdminUpdatePolicyAssociation, handle: s.directoryAssociationHandler(true),
+			encryptedRequest: true, encryptedResponse: true, mutates: true,
+		},
+		"POST idp/ldap/policy/detach": {
+			action: policy.AdminUpdatePolicyAssociation, handle: s.directoryAssociationHandler(false),
+			encryptedRequest: true, encryptedResponse: true, mutates: true,
+		},
+		"PUT idp/ldap/add-service-account": {
+			action: policy.AdminCreateServiceAccount, ownKeys: "CreateAccessKey", handle: s.addKeyHandler(s.directoryKeyOwner),
+			encryptedRequest: true, encryptedResponse: true, mutates: true,
+		},
+		"GET idp/ldap/policy-entities":       {action: policy.AdminListUserPolicies, handle: s.directoryPolicyEntities, encryptedResponse: true},
+		"GET idp/ldap/list-access-keys":      {action: policy.AdminListServiceAccounts, ownKeys: "ListAccessKeys", handle: s.listDirectoryUserKeys, encryptedResponse: true},
+		"GET idp/ldap/list-access-keys-bulk": {action: policy.AdminListServiceAccounts, ownKeys: "ListAccessKeys", handle: s.listDirectoryKeys, encryptedResponse: true},
 
 		"GET get-bucket-quota": {action: policy.AdminGetBucketQuota, handle: s.getQuota},
 		"PUT set-bucket-quota": {action: policy.AdminSetBucketQuota, handle: s.setQuota, hasBody: true, mutates: true},

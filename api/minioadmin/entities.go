@@ -49,21 +49,22 @@ func (s *Server) policyEntities(ctx context.Context, r *request) (any, error) {
 	}
 	var err error
 	if r.Has("policy") || !r.Has("user") && !r.Has("group") {
-		out["policyMappings"], err = s.policyMappings(ctx, r.Get("policy"))
+		out["policyMappings"], err = s.policyMappings(ctx, r.Get("policy"), false)
 	}
 	return out, err
 }
 
 func groupMappings(groups ...*access.Entity) (mappings []groupMapping) {
 	for _, g := range groups {
-		mappings = append(mappings, groupMapping{g.Name, attachedPolicyNames(g)})
+		mappings = append(mappings, groupMapping{displayName(g), attachedPolicyNames(g)})
 	}
 	return mappings
 }
 
 // policyMappings returns the users and groups that the named policy is attached to. If policyName
-// is empty, it returns a mapping for every attached policy, sorted by policy name.
-func (s *Server) policyMappings(ctx context.Context, policyName string) (mappings []policyMapping, err error) {
+// is empty, it returns a mapping for every attached policy, sorted by policy name. It includes either
+// only directory users and groups, or only the others.
+func (s *Server) policyMappings(ctx context.Context, policyName string, directory bool) (mappings []policyMapping, err error) {
 	byPolicy := map[string]policyMapping{}
 	for _, k := range []access.Kind{access.User, access.Group} {
 		entities, err := s.cfg.Users.List(ctx, s.operatorAccountID(), k, "")
@@ -71,12 +72,15 @@ func (s *Server) policyMappings(ctx context.Context, policyName string) (mapping
 			return nil, err
 		}
 		for _, e := range entities {
+			if (e.LDAP != nil) != directory {
+				continue
+			}
 			for _, name := range attachedPolicyNames(e) {
 				m := byPolicy[name]
 				if m.Policy = name; k == access.User {
-					m.Users = append(m.Users, e.Name)
+					m.Users = append(m.Users, displayName(e))
 				} else {
-					m.Groups = append(m.Groups, e.Name)
+					m.Groups = append(m.Groups, displayName(e))
 				}
 				byPolicy[name] = m
 			}

@@ -18,6 +18,7 @@ import (
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/targets"
 	"holdfast/identity/access"
+	"holdfast/identity/ldap"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/telemetry"
 	"holdfast/internal/testsupport/slowtest"
@@ -64,8 +65,13 @@ func newFixture(t *testing.T) *fixture {
 
 func newCustomFixture(t *testing.T, impliedPermissions bool) *fixture {
 	t.Helper()
+	return newDirectoryFixture(t, impliedPermissions, nil)
+}
+
+func newDirectoryFixture(t *testing.T, impliedPermissions bool, directory *ldap.Directory) *fixture {
+	t.Helper()
 	b := &fixture{t: t}
-	b.Store = storetest.New(t, func(c *s3.Config) { c.MinIO, c.Replicas = b, b })
+	b.Store = storetest.NewWithDirectory(t, directory, func(c *s3.Config) { c.MinIO, c.Replicas = b, b })
 	var err error
 	b.targets, err = targets.New(targets.Config{Metadata: b.Meta, Outboxes: b.Engine, Versions: b.Engine, Buckets: b.Engine, Accounts: b.Access, Secret: b.Secret, Region: "us-east-1"})
 	if err != nil {
@@ -87,21 +93,27 @@ func newCustomFixture(t *testing.T, impliedPermissions bool) *fixture {
 // root's secret key.
 func (f *fixture) call(method, route, body string, encryptRequest, decryptResponse bool) (int, string) {
 	f.t.Helper()
+	return f.callWith(sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, method, route, body, encryptRequest, decryptResponse)
+}
+
+// callWith is like call, but uses the given credentials.
+func (f *fixture) callWith(who sigv4.Credentials, method, route, body string, encryptRequest, decryptResponse bool) (int, string) {
+	f.t.Helper()
 	if encryptRequest {
 		var err error
-		if body, err = minioadmin.Seal(storetest.Key, body); err != nil {
+		if body, err = minioadmin.Seal(who.SecretKey, body); err != nil {
 			f.t.Fatal(err)
 		}
 	}
 	r := httptest.NewRequest(method, "https://store/minio/admin/v3/"+route, strings.NewReader(body))
 	sum := sha256.Sum256([]byte(body))
-	sigv4.Sign(r, sigv4.Credentials{AccessKey: storetest.User, SecretKey: storetest.Key}, "us-east-1", "s3", time.Now(), hex.EncodeToString(sum[:]))
+	sigv4.Sign(r, who, "us-east-1", "s3", time.Now(), hex.EncodeToString(sum[:]))
 	w := httptest.NewRecorder()
 	f.api.ServeHTTP(w, r)
 	text := w.Body.Bytes()
 	if decryptResponse && w.Code == http.StatusOK {
 		var err error
-		if text, err = minioadmin.Open(storetest.Key, text); err != nil {
+		if text, err = minioadmin.Open(who.SecretKey, text); err != nil {
 			f.t.Fatal(err)
 		}
 	}

@@ -235,19 +235,23 @@ func (s *Server) associationHandler(attach bool) func(context.Context, *request)
 		if err := r.decode(&a); err != nil {
 			return nil, err
 		}
-		changed, err := s.applyAssociation(ctx, a, attach)
-		if err != nil {
-			return nil, err
-		}
-		if len(changed) == 0 {
-			return nil, newAPIError(http.StatusBadRequest, "XMinioAdminPolicyChangeAlreadyApplied", "The specified policy change is already in effect.")
-		}
-		word := "policiesDetached"
-		if attach {
-			word = "policiesAttached"
-		}
-		return map[string]any{word: changed, "updatedAt": s.cfg.Now().UTC()}, nil
+		return s.associationResponse(ctx, a, attach)
 	}
+}
+
+func (s *Server) associationResponse(ctx context.Context, a association, attach bool) (any, error) {
+	changed, err := s.applyAssociation(ctx, a, attach)
+	if err != nil {
+		return nil, err
+	}
+	if len(changed) == 0 {
+		return nil, newAPIError(http.StatusBadRequest, "XMinioAdminPolicyChangeAlreadyApplied", "The specified policy change is already in effect.")
+	}
+	word := "policiesDetached"
+	if attach {
+		word = "policiesAttached"
+	}
+	return map[string]any{word: changed, "updatedAt": s.cfg.Now().UTC()}, nil
 }
 
 // setPolicies replaces the policies attached to a user or group. Older releases of mc use this

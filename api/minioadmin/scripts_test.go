@@ -136,7 +136,7 @@ func TestUnsupportedCallsNameTheEquivalent(t *testing.T) {
 	newFixture(t).replay(
 		step{"PUT set-config-kv", "", 501, "MINIO_NOTIFY_"},
 		step{"POST service?action=restart", "", 501, "holdfast admin target add"},
-		step{"GET idp-config/ldap", "", 501, "does not support LDAP"},
+		step{"GET idp-config/ldap", "", 501, "--ldap-* flags"},
 		step{"GET idp-config/openid", "", 501, "--oidc-issuer"},
 		step{"GET unknown", "", 501, "holdfast admin --help"},
 	)

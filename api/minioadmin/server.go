@@ -57,6 +57,9 @@ type Users interface {
 	List(ctx context.Context, account string, k access.Kind, pathPrefix string) ([]*access.Entity, error)
 	Get(ctx context.Context, account string, k access.Kind, name string) (*access.Entity, error)
 	FindByID(ctx context.Context, id string) (*access.Entity, bool, error)
+	LookUpDirectoryEntity(ctx context.Context, k access.Kind, name string) (*access.Entity, error)
+	ResolveDirectoryEntity(ctx context.Context, account string, k access.Kind, name string, create bool) (*access.Entity, error)
+	WithCaller(ctx context.Context, identity *access.Identity) context.Context
 	CreateMinIOEntity(ctx context.Context, e access.Entity) (*access.Entity, error)
 	Delete(ctx context.Context, account string, k access.Kind, name string, force bool) error
 	SetGroupEnabled(ctx context.Context, account, name string, enabled bool) error
@@ -157,7 +160,10 @@ type call struct {
 	// action is the permission that the endpoint requires; if it is empty, only root is allowed.
 	// identity/policy/admin.go assigns the actions to policies.
 	action string
-	handle func(ctx context.Context, r *request) (any, error)
+	// ownKeys is the equivalent IAM operation, if a directory user may use the endpoint for its own
+	// access keys. The handler must then respect request.self.
+	ownKeys string
+	handle  func(ctx context.Context, r *request) (any, error)
 	// stream is set instead of handle if the endpoint responds with a stream of JSON values.
 	stream func(ctx context.Context, r *request, emit func(any) error) error
 	// follow is set instead of handle if the endpoint streams until the client disconnects.
@@ -175,6 +181,9 @@ type request struct {
 	body          []byte
 	rootAccessKey string // the server's root key, which is the name of the root user
 	host          string // Host header of the request
+	accessKey     string // the key that signed the request
+	// self is the caller if it may manage only its own access keys, and otherwise nil.
+	self *access.Identity
 }
 
 // maxAuditParamLen is the maximum length in bytes of a parameter in an audit entry. Longer values
@@ -267,17 +276,19 @@ func (s *Server) serve(ctx context.Context, w http.ResponseWriter, r *http.Reque
 	if bucket != "" {
 		route = "?" + r.PathValue(PathCall)
 	}
-	identity, payload, err := s.authorize(r, strings.TrimPrefix(route, "v3/"))
+	identity, payload, self, err := s.authorize(r, strings.TrimPrefix(route, "v3/"))
 	if err != nil {
 		return nil, 0, err
 	}
 	if s.gate.SignedByRoot(identity) {
 		ctx = access.AsRoot(ctx)
+	} else if self != nil {
+		ctx = s.cfg.Users.WithCaller(ctx, self)
 	}
 	if strings.HasPrefix(r.URL.Path, Prefix+"v4/") { // on this status, clients repeat the call with v3
 		return nil, 0, newAPIError(http.StatusUpgradeRequired, "XMinioAdminVersionMismatch", "This server implements version 3 of the MinIO admin API, not version 4.")
 	}
-	q := &request{Values: r.URL.Query(), rootAccessKey: s.cfg.RootAccessKey, host: r.Host}
+	q := &request{Values: r.URL.Query(), rootAccessKey: s.cfg.RootAccessKey, host: r.Host, accessKey: identity.AccessKey, self: self}
 	if bucket != "" {
 		q.Set("bucket", bucket)
 	}

@@ -15,7 +15,7 @@ const (
 	adviceBatch  = `Holdfast has no batch jobs. To copy objects, use "holdfast admin import" or "holdfast admin replication". ` +
 		`To expire objects, use "mc ilm rule add". To rotate keys, see "holdfast admin master-key --help".`
 	adviceTiers    = `Holdfast has no storage tiers. To copy a bucket to another store, see "holdfast admin replication --help".`
-	adviceLDAP     = `Holdfast does not support LDAP. Connect the directory to an OpenID Connect provider, and see "holdfast admin oidc --help".`
+	adviceLDAP     = `Configure LDAP with the --ldap-* flags of "holdfast server", or with the MINIO_IDENTITY_LDAP_* variables and --minio-compatible.`
 	adviceLocks    = `Holdfast does not lock objects. To find slow requests, run "holdfast admin trace".`
 	adviceSessions = `Holdfast does not store sessions. To end the sessions of a user, run "holdfast admin user disable".`
 )

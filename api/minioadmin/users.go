@@ -40,7 +40,7 @@ func attachedPolicyNames(e *access.Entity) (names []string) {
 }
 
 // describeUser converts a user to MinIO's format. The user is reported as enabled if it has an
-// active access key whose ID is the user name.
+// active access key whose ID is the user name, or is an active directory user.
 func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, error) {
 	info := userInfo{PolicyName: strings.Join(attachedPolicyNames(u), ","), Status: disabled, UpdatedAt: u.Created}
 	groups, err := s.cfg.Users.UserGroups(ctx, u)
@@ -52,7 +52,7 @@ func (s *Server) describeUser(ctx context.Context, u *access.Entity) (userInfo, 
 	if err != nil && !access.IsNotFound(err) {
 		return info, err
 	}
-	if err == nil && k.Active && k.User == u.ID {
+	if err == nil && k.Active && k.User == u.ID || u.LDAP != nil && u.LDAP.Inactive == "" {
 		info.Status = enabled
 	}
 	return info, nil
@@ -164,9 +164,10 @@ func (r *request) toIAMUserName(name string) string {
 }
 
 // serviceAccountsForUser returns the access keys of a user as MinIO service accounts. It omits the
-// key whose ID is the user name, because MinIO treats that key as the user itself.
-func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user string) ([]serviceAccountInfo, error) {
-	keys, err := s.cfg.Users.Keys(ctx, s.operatorAccountID(), r.toIAMUserName(user))
+// key whose ID is the user name, because MinIO treats that key as the user itself. iamName and user are
+// the names of the user in package access and in MinIO.
+func (s *Server) serviceAccountsForUser(ctx context.Context, iamName, user string) ([]serviceAccountInfo, error) {
+	keys, err := s.cfg.Users.Keys(ctx, s.operatorAccountID(), iamName)
 	out := []serviceAccountInfo{}
 	for _, k := range keys {
 		if k.AccessKey != user {
@@ -181,7 +182,8 @@ func (s *Server) serviceAccountsForUser(ctx context.Context, r *request, user st
 }
 
 func (s *Server) listServiceAccounts(ctx context.Context, r *request) (any, error) {
-	list, err := s.serviceAccountsForUser(ctx, r, cmp.Or(r.Get("user"), r.rootAccessKey))
+	user := cmp.Or(r.Get("user"), r.rootAccessKey)
+	list, err := s.serviceAccountsForUser(ctx, r.toIAMUserName(user), user)
 	return map[string]any{"accounts": list}, err
 }
 
@@ -200,7 +202,7 @@ func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 	}
 	out := map[string]any{}
 	for _, u := range users {
-		list, err := s.serviceAccountsForUser(ctx, r, u)
+		list, err := s.serviceAccountsForUser(ctx, r.toIAMUserName(u), u)
 		if err != nil {
 			return nil, err
 		}
@@ -209,7 +211,14 @@ func (s *Server) listKeys(ctx context.Context, r *request) (any, error) {
 	return out, nil
 }
 
-func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error) {
+// An ownerResolver returns the IAM name of the user who owns the keys that a request refers to.
+type ownerResolver func(ctx context.Context, r *request, targetUser string) (string, error)
+
+func (s *Server) addKeyHandler(resolve ownerResolver) func(context.Context, *request) (any, error) {
+	return func(ctx context.Context, r *request) (any, error) { return s.addServiceAccount(ctx, r, resolve) }
+}
+
+func (s *Server) addServiceAccount(ctx context.Context, r *request, resolve ownerResolver) (any, error) {
 	var body struct {
 		Policy      json.RawMessage `json:"policy"`
 		TargetUser  string          `json:"targetUser"`
@@ -229,7 +238,11 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
 		expires = *body.Expiration
 	}
-	_, c, err := s.cfg.Users.CreateKey(ctx, s.operatorAccountID(), r.toIAMUserName(cmp.Or(body.TargetUser, r.rootAccessKey)), given, expires)
+	owner, err := resolve(ctx, r, body.TargetUser)
+	if err != nil {
+		return nil, err
+	}
+	_, c, err := s.cfg.Users.CreateKey(ctx, s.operatorAccountID(), owner, given, expires)
 	if hasCode(err, access.CodeAlreadyExists) { // scripts that run repeatedly match the code or the words "already taken"
 		err = newAPIError(http.StatusBadRequest, "XMinioIAMServiceAccountNotAllowed", "The access key is already in use (access key already taken).")
 	}
@@ -244,6 +257,9 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request) (any, error)
 // for the root user.
 func (s *Server) lookupKeyAndOwner(ctx context.Context, r *request) (*access.Key, string, error) {
 	k, err := s.cfg.Users.Key(ctx, r.Get("accessKey"))
+	if r.self != nil && (access.IsNotFound(err) || err == nil && k.User != r.self.ID) {
+		return nil, "", errNotOwnKeys()
+	}
 	if err != nil || k.User == "" {
 		return k, "", err
 	}
@@ -262,7 +278,7 @@ func (s *Server) getServiceAccount(ctx context.Context, r *request) (any, error)
 	if err != nil {
 		return nil, err
 	}
-	return describeKey(k, cmp.Or(user, r.rootAccessKey)), nil
+	return describeKey(k, cmp.Or(strings.TrimPrefix(user, access.DirectoryPrefix), r.rootAccessKey)), nil
 }
 
 // updateServiceAccount updates the specified fields of an access key.

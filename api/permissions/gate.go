@@ -57,6 +57,12 @@ func (g Gate) Denial(r *http.Request, id sigv4.Identity, action string) (message
 	return fmt.Sprintf("User: %s is not authorized to perform: %s %s", caller.CallerARN(), action, d.Reason(action)), ""
 }
 
+// AllowsOwnKeys reports whether the caller may perform an IAM operation on its own access keys. See
+// access.Identity.MayManageOwnKeys.
+func (g Gate) AllowsOwnKeys(r *http.Request, id sigv4.Identity, operation string) bool {
+	return access.From(id).MayManageOwnKeys(operation, g.conditionKeys(r), g.Now())
+}
+
 func (g Gate) conditionKeys(r *http.Request) map[string][]string {
 	address, secure := "", r.TLS != nil
 	if g.ClientInfo != nil {

@@ -12,6 +12,6 @@ import (
 func Commands(cli *session.CLI) []*cobra.Command {
 	return []*cobra.Command{
 		newAccountCmd(cli), newUserCmd(cli), newGroupCmd(cli), newRoleCmd(cli), newPolicyCmd(cli),
-		newAccessKeyCmd(cli), newOIDCCmd(cli),
+		newAccessKeyCmd(cli), newOIDCCmd(cli), newLDAPCmd(cli),
 	}
 }

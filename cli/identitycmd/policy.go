@@ -134,8 +134,8 @@ func newPolicyAttachmentCmd(cli *session.CLI, verb, short, action, resultPhrase 
 		Use: verb + " NAME --user USER|--group GROUP|--role ROLE", Short: short, Long: short + ". Takes effect on all nodes within 2 seconds.",
 		Example: "  holdfast admin policy " + verb + " AmazonS3ReadOnlyAccess --user ann",
 	}
-	user := cmd.Flags().String("user", "", "`name` of the user")
-	group := cmd.Flags().String("group", "", "`name` of the group")
+	user := cmd.Flags().String("user", "", "`name` of the user, or ldap:DN")
+	group := cmd.Flags().String("group", "", "`name` of the group, or ldap:DN")
 	role := cmd.Flags().String("role", "", "`name` of the role")
 	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
 		kind, name := "", ""

@@ -13,6 +13,7 @@ import (
 
 	"holdfast/cli/display"
 	"holdfast/cli/session"
+	"holdfast/identity/access"
 )
 
 // policyNames lists the policies of a user, group or role. The JSON field names follow the IAM API.
@@ -52,7 +53,9 @@ type userDetails struct {
 	Name    string `json:"UserName"`
 	ARN     string `json:"Arn"`
 	Created string `json:"CreateDate"`
-	Enabled bool   `json:"Enabled"` // the user has an active access key
+	Enabled bool   `json:"Enabled"` // the user has an active access key, or is an active directory user
+	// Inactive is the reason why a directory user has no access.
+	Inactive string `json:"Inactive,omitempty"`
 	policyNames
 	Groups []userGroup         `json:"Groups"`
 	Keys   []session.IAMFields `json:"AccessKeys"`
@@ -106,6 +109,9 @@ func fetchUser(ctx context.Context, s *session.Session, name string) (*userDetai
 	}
 	keys, _, err := s.Client.CallIAM(ctx, "ListAccessKeys", q)
 	u.Keys, u.Enabled = append([]session.IAMFields{}, keys...), countActiveKeys(keys) > 0
+	if access.IsDirectoryName(u.Name) {
+		u.Inactive, u.Enabled = attrs["Inactive"], attrs["Inactive"] == ""
+	}
 	return u, err
 }
 
@@ -121,7 +127,9 @@ func countActiveKeys(keys []session.IAMFields) (n int) {
 func printUser(s *session.Session, u *userDetails) {
 	state := "enabled"
 	switch {
-	case len(u.Keys) == 0:
+	case u.Inactive != "":
+		state = "INACTIVE (" + u.Inactive + ")"
+	case len(u.Keys) == 0 && !u.Enabled:
 		state = "no access keys"
 	case !u.Enabled:
 		state = "DISABLED (no active access key)"

@@ -86,7 +86,7 @@ var minioEnvAdvice = [][2]string{
 	{"MINIO_STORAGE_CLASS_STANDARD", "set HOLDFAST_SCHEME before the first start"},
 	{"MINIO_PROMETHEUS_", "set HOLDFAST_METRICS_TOKEN_FILE and scrape /-/metrics"},
 	{"MINIO_API_CORS_ALLOW_ORIGIN", "set HOLDFAST_CORS_ORIGIN instead"},
-	{"MINIO_IDENTITY_LDAP_", "Holdfast cannot sign in LDAP users"},
+	{"MINIO_IDENTITY_LDAP_", "set HOLDFAST_LDAP_URL and the related variables instead"},
 	{"MINIO_KMS_AUTO_ENCRYPTION", "set default encryption on each bucket"},
 	{"MINIO_KMS_", "use the built-in key service, or set HOLDFAST_VAULT_ADDRESS"},
 	{"MINIO_IDENTITY_OPENID_", "set HOLDFAST_OIDC_ISSUER and HOLDFAST_OIDC_CLIENT_ID instead"},

@@ -28,6 +28,8 @@ type Result struct {
 	// Secret is the cluster secret to use if none is configured. It may be zero, or come from a public
 	// example.
 	Secret secret.Cluster
+	// LDAPPassword is the password of the LDAP lookup account. It may be zero.
+	LDAPPassword secret.Text
 	// BucketPolicies maps names in --buckets to the anonymous access that a new bucket gets.
 	BucketPolicies map[string]string
 	// Targets lists the event targets to create or update.
@@ -63,6 +65,7 @@ func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (R
 	t.applyBuckets()
 	t.applyTargets()
 	t.applyOpenID()
+	t.applyLDAP()
 	t.applyMasterKey()
 	t.checkUnsupported()
 	t.Unused = t.unused()

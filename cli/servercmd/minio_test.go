@@ -179,3 +179,26 @@ func TestHealthCheckFindsItsServer(t *testing.T) {
 		}
 	}
 }
+
+func TestMinIOLDAPSettings(t *testing.T) {
+	const common = "@LOOKUP_BIND_DN=cn=lookup @LOOKUP_BIND_PASSWORD=canary @USER_DN_SEARCH_BASE_DN=ou=a\\;b,dc=x;ou=c,dc=x @USER_DN_SEARCH_FILTER=uid=%s " +
+		"@GROUP_SEARCH_BASE_DN=dc=x @GROUP_SEARCH_FILTER=(member=%d) @SERVER_ADDR=dc1:1389 "
+	for variables, want := range map[string]string{
+		"":                    "[ldaps://dc1:1389] plaintext=false unverified=false nested=false",
+		"@SERVER_INSECURE=on": "[ldap://dc1:1389] plaintext=true unverified=false nested=false",
+		"@SERVER_INSECURE=on @SERVER_STARTTLS=on @TLS_SKIP_VERIFY=on": "[ldap://dc1:1389] plaintext=false unverified=true nested=false",
+		"@ENABLE=off": "[] plaintext=false unverified=false nested=true",
+		"@SERVER_INSECURE=on HOLDFAST_LDAP_URL=ldap://a,ldap://b HOLDFAST_LDAP_NESTED_GROUPS=true": "[ldap://a ldap://b] plaintext=false unverified=false nested=true",
+	} {
+		t.Run(variables, func(t *testing.T) {
+			cfg, warnings, err := loadAsMinIO(t, minioRoot+strings.ReplaceAll(common+variables, "@", "MINIO_IDENTITY_LDAP_"), "data", nil)
+			c := cfg.LDAP
+			if got := fmt.Sprintf("%v plaintext=%v unverified=%v nested=%v", c.URLs, c.Plaintext, c.SkipVerify, c.NestedGroups); got != want || err != nil || warnings != "" {
+				t.Errorf("got %s, %v, %q; want %s", got, err, warnings, want)
+			}
+			if c.Enabled() && (len(c.UserBases) != 2 || c.UserFilter != "(uid=%s)" || c.BindPassword.Reveal() != "canary" || strings.Contains(fmt.Sprintf("%+v", c), "canary")) {
+				t.Errorf("got %+v", c)
+			}
+		})
+	}
+}

@@ -116,6 +116,7 @@ func (f *serverFlags) load(cmd *cobra.Command, args []string) (cfg server.Config
 		if f.minio, err = miniomode.Apply(cmd.Context(), cmd.Flags(), args, os.Environ()); err != nil {
 			return cfg, listConfigErrors(settingsErr, err) // the other settings are incomplete
 		}
+		f.ldap.BindPassword = f.minio.LDAPPassword
 		args, f.warnings = f.minio.Data, slices.Concat(f.minio.Warnings, local.EnvWarnings(cmd.Root(), f.minio.Unused, false))
 	}
 	cfg, err = f.config(args)

@@ -30,6 +30,7 @@ type settings struct {
 	corsOrigins    []string
 	vault          local.VaultFlags
 	oidc           oidcFlags
+	ldap           ldapFlags
 	logFormat      string
 	logLevel       string
 	metadataBackup bool
@@ -71,6 +72,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	cmdline.BoolVar(f, &s.base.Console, "console", s.base.Console, "serve the web console at /-/console/")
 	s.vault.Bind(f)
 	s.oidc.bind(f)
+	s.ldap.bind(f)
 	f.StringVar(&s.logFormat, "log-format", "text", "log format: text or json")
 	f.StringVar(&s.logLevel, "log-level", "info", "minimum log level: debug (one line per request), detail (elections and data movement), info, warn or error")
 	cmdline.DurationVar(f, &s.base.ReclaimAfter, "reclaim-after", time.Minute,
@@ -165,6 +167,8 @@ func (s *settings) baseConfig() (cfg server.Config, err error) {
 	cfg.SignIn, err = s.oidc.config()
 	errs.Add(err)
 	cfg.OIDCCAFile = s.oidc.ca
+	cfg.LDAP, err = s.ldap.config()
+	errs.Add(err)
 	cfg.TrustedProxies, err = parseTrustedProxies(s.trustedProxies)
 	errs.Add(err)
 	if s.base.ReclaimAfter <= 0 {

@@ -16,6 +16,7 @@ import (
 // accepts. The fields of server.Config with the same names describe them.
 type ServerOptions struct {
 	AnyRegion, IgnoreACLs, PlaceholderRoles, SecretsOverHTTP, PostSignatureV2 bool
+	LDAP, NestedGroups                                                        bool
 	CORSOrigins, Domains                                                      []string
 }
 
@@ -90,7 +91,8 @@ func (s *minioSettings) changes(o *ServerOptions, region string) (all []Behavior
 	add(s.http && !o.SecretsOverHTTP, "--secrets-over-http", "STS and other calls that carry secret keys need HTTPS, whereas the source is reached over HTTP")
 	add(!o.PostSignatureV2, "--post-signature-v2", "browser upload forms with Signature Version 2 are rejected")
 	add(len(s.Services.Audit) > 0, "", "the source's audit targets are not imported, and audit entries have different fields and operation names")
-	add(s.Services.LDAP.Status != "", "", "LDAP users cannot sign in")
+	add(s.Services.LDAP.Status != "" && !o.LDAP, "--ldap-url URL", "LDAP users cannot sign in")
+	add(s.Services.LDAP.Status != "" && o.LDAP && o.NestedGroups, "--ldap-nested-groups=false", "LDAP users also get the policies of the groups that contain their groups")
 	for _, text := range []string{
 		"requests with Signature Version 2 in a header are rejected",
 		"an unknown access key gets SignatureDoesNotMatch instead of InvalidAccessKeyId",

@@ -86,7 +86,7 @@ func (u *userImport) syncUsers(ctx context.Context) error {
 	}
 	for _, name := range sortedKeys(u.from.userPolicies) {
 		if _, known := u.from.users[name]; !known {
-			u.addNote("the policies %q are mapped to %s, which is not a local user (LDAP or OpenID)", u.from.userPolicies[name].Policy, name)
+			u.addNote("the policies %q are mapped to %s, which is not a local user (OpenID)", u.from.userPolicies[name].Policy, name)
 		}
 	}
 	return u.syncRootKeyUser(ctx)

@@ -62,8 +62,8 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 		key.expires = *account.Expiration
 	}
 	switch {
-	case !local && (u.root == "" || account.Parent != u.root):
-		help := " (LDAP or OpenID)"
+	case !local && !account.isDirectoryAccount() && (u.root == "" || account.Parent != u.root):
+		help := " (OpenID)"
 		if u.root == "" && u.from.validateRootName(account.Parent) == nil {
 			help = ". If it is the source's root user, run the import again with --root set to this name"
 		}
@@ -78,6 +78,9 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 	case parent.Status == "disabled": // MinIO also denies access to the service accounts of a disabled user
 		key.Disabled = true
 		u.addNote("access key %s is inactive because its user %s is disabled at the source", name, account.Parent)
+	}
+	if account.isDirectoryAccount() {
+		u.convertDirectoryAccount(key, &account)
 	}
 	if len(account.SessionPolicy) > 0 && string(account.SessionPolicy) != "null" {
 		key.Policy, key.PolicySource = translateKeyPolicy(account.SessionPolicy), string(policy.Compact(account.SessionPolicy))

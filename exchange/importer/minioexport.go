@@ -34,6 +34,12 @@ type (
 		SessionPolicy json.RawMessage `json:"sessionPolicy"`
 		Status        string          `json:"status"`
 		Expiration    *time.Time      `json:"expiration"`
+		// Groups and Claims describe the parent if it is a directory user.
+		Groups []string `json:"groups"`
+		Claims struct {
+			DN       string `json:"ldapUser"`
+			Username string `json:"ldapUsername"`
+		} `json:"claims"`
 	}
 )
 
@@ -45,6 +51,8 @@ type minioExport struct {
 	serviceAccounts map[string]exportedServiceAccount
 	userPolicies    map[string]exportedMapping
 	groupPolicies   map[string]exportedMapping
+	// sessionUserPolicies holds the mappings of LDAP and OpenID Connect users.
+	sessionUserPolicies map[string]exportedMapping
 }
 
 // parseMinIOExport parses the ZIP archive returned by MinIO's export-iam API.
@@ -56,7 +64,7 @@ func parseMinIOExport(archive []byte) (*minioExport, error) {
 	e := &minioExport{}
 	files := map[string]any{
 		"policies.json": &e.policies, "users.json": &e.users, "groups.json": &e.groups, "svcaccts.json": &e.serviceAccounts,
-		"user_mappings.json": &e.userPolicies, "group_mappings.json": &e.groupPolicies,
+		"user_mappings.json": &e.userPolicies, "group_mappings.json": &e.groupPolicies, "stsuser_mappings.json": &e.sessionUserPolicies,
 	}
 	for _, f := range z.File {
 		to := files[path.Base(f.Name)]
@@ -114,6 +122,11 @@ func (e *minioExport) mappedPolicies() map[string]bool {
 			for _, name := range policyNames(m.Policy) {
 				names[name] = true
 			}
+		}
+	}
+	for _, m := range e.directoryMappings() {
+		for _, name := range m.policies {
+			names[name] = true
 		}
 	}
 	return names

@@ -19,7 +19,7 @@ func (l *ledger) sortedRefs(kind string) []entryRef {
 
 // hasLocalMembers reports whether e is a group with a member that the import did not add.
 func (u *userImport) hasLocalMembers(ctx context.Context, e *access.Entity) (bool, error) {
-	if e.Kind != access.Group {
+	if e.Kind != access.Group || e.LDAP != nil {
 		return false, nil
 	}
 	members, err := u.to.Members(ctx, e)
@@ -211,6 +211,13 @@ func (u *userImport) reportExtraPermissions(ctx context.Context, user *access.En
 		case found:
 			entities = append(entities, g)
 		}
+	}
+	if user.LDAP != nil {
+		groups, err := u.to.UserGroups(ctx, user)
+		if err != nil {
+			return err
+		}
+		entities = append(entities, groups...)
 	}
 	for _, e := range entities {
 		var names []string

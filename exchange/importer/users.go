@@ -172,6 +172,10 @@ type userImport struct {
 	// this cluster. Their access keys are disabled.
 	unrestricted map[string]bool
 
+	directoryEntities     map[entryRef]*access.Entity // results of directoryEntity
+	lacksDirectory        bool                        // this cluster cannot have directory users
+	directoryUnrestricted bool                        // a directory user or group lacks a Deny statement that it has at the source
+
 	out         *ImportedUsers
 	firstChange string
 }
@@ -195,7 +199,7 @@ func (i *Importer) newUserImport(ctx context.Context, from *remote, export *mini
 		to: i.cfg.Users, account: i.cfg.Users.FirstAccount().ID, root: root, from: export,
 		switched: j != nil && j.isPastFinalPass(), ledger: l, wanted: map[entryRef]bool{}, created: map[string]bool{},
 		users: map[string]*access.Entity{}, policies: map[string]string{}, unrestricted: map[string]bool{},
-		out: &ImportedUsers{Notes: []string{}},
+		directoryEntities: map[entryRef]*access.Entity{}, out: &ImportedUsers{Notes: []string{}},
 	}, nil
 }
 
@@ -203,7 +207,8 @@ func (i *Importer) newUserImport(ctx context.Context, from *remote, export *mini
 // earlier steps. Keys are created last, so that no key works before its restrictions are in place.
 func (u *userImport) run(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
-		u.retainLocallyUsed, u.syncPolicies, u.syncUsers, u.syncGroups, u.syncKeys, u.removeUnwanted, u.reportLocalExtras,
+		u.retainLocallyUsed, u.syncPolicies, u.syncUsers, u.syncGroups, u.syncDirectory, u.syncDirectoryKeyOwners,
+		u.syncKeys, u.removeUnwanted, u.reportLocalExtras,
 	} {
 		if err := step(ctx); err != nil {
 			return err

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"holdfast/identity/ldap"
 	"holdfast/identity/oidc"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
@@ -44,6 +45,8 @@ type Config struct {
 	// SignIn is the identity provider that the operator configured. If its PolicyClaim is set,
 	// users can sign in without a role.
 	SignIn oidc.SignIn
+	// Directory is the LDAP directory whose users can sign in, or nil.
+	Directory *ldap.Directory
 	// Level returns the cluster's active protocol level. The default is the highest level.
 	Level func() release.Level
 	// Rand is the source of randomness. The default is crypto/rand.Reader.

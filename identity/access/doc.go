@@ -14,6 +14,8 @@
 //     the cluster secret.
 //   - Provider: an OpenID Connect identity provider whose users can assume roles.
 //   - Bearer: a user of such a provider who has presented a valid token.
+//   - Directory user, directory group: a user or group of the first account that mirrors an entry
+//     of an LDAP directory (directory.go).
 //   - Administrator: a user or bearer who holds an administrative policy (administrators.go).
 //   - Identity: the caller of a request, with everything that is needed to authorize the request.
 //
@@ -65,6 +67,8 @@ type Identity struct {
 
 	key    *Key    // the identity's access key or, for a session, the key that created it; see Reference
 	claims *claims // nil unless the identity is a session
+
+	directory *directorySession // the directory user from whom the credentials are derived, or nil
 
 	usage     *keyUsage // last use of the access key; nil for sessions
 	secretMAC []byte    // MAC of the secret key; stored in session tokens to detect a changed secret

@@ -130,9 +130,10 @@ func (s *Store) Members(ctx context.Context, group *Entity) ([]*Entity, error) {
 	if err != nil {
 		return nil, err
 	}
-	return n.members(group), nil
+	return listInAccount(n, tableUsers, group.Account, func(u *Entity) bool { return slices.Contains(n.groupIDs(u), group.ID) }), nil
 }
 
+// members returns the users that were added to a group. A directory group has none.
 func (s *snapshot) members(group *Entity) []*Entity {
 	return listInAccount(s, tableUsers, group.Account, func(u *Entity) bool { return slices.Contains(u.Groups, group.ID) })
 }
@@ -143,7 +144,8 @@ func (s *Store) UserGroups(ctx context.Context, user *Entity) ([]*Entity, error)
 	if err != nil {
 		return nil, err
 	}
-	return listInAccount(n, tableGroups, user.Account, func(g *Entity) bool { return slices.Contains(user.Groups, g.ID) }), nil
+	ids := n.groupIDs(user)
+	return listInAccount(n, tableGroups, user.Account, func(g *Entity) bool { return slices.Contains(ids, g.ID) }), nil
 }
 
 // updateEntity calls the update function on a copy of an entity and stores the result.
@@ -183,6 +185,9 @@ func (s *Store) Rename(ctx context.Context, account string, k Kind, name, newNam
 		}
 	}
 	return s.updateEntity(ctx, account, k, name, func(_ *snapshot, e *Entity) error {
+		if e.LDAP != nil {
+			return errDirectoryManaged("names")
+		}
 		e.Name, e.Path = cmp.Or(newName, e.Name), cmp.Or(newPath, e.Path)
 		return nil
 	})
@@ -268,6 +273,9 @@ func (s *Store) AddUserToGroup(ctx context.Context, account, group, user string)
 		if err != nil {
 			return err
 		}
+		if e.LDAP != nil || g.LDAP != nil {
+			return errDirectoryManaged("memberships")
+		}
 		// Remove memberships in groups that no longer exist, so that they do not count toward the
 		// quota.
 		e.Groups = slices.DeleteFunc(e.Groups, func(id string) bool { return id == g.ID || n.byID[id] == nil })
@@ -285,6 +293,9 @@ func (s *Store) RemoveUserFromGroup(ctx context.Context, account, group, user st
 		g, err := n.entity(account, Group, group)
 		if err != nil {
 			return err
+		}
+		if e.LDAP != nil || g.LDAP != nil {
+			return errDirectoryManaged("memberships")
 		}
 		e.Groups = slices.DeleteFunc(e.Groups, func(id string) bool { return id == g.ID })
 		return nil
@@ -335,7 +346,7 @@ func (s *Store) Delete(ctx context.Context, account string, k Kind, name string,
 				c.deleteKey(key.AccessKey)
 			}
 		}
-		c.delete(traits[k].table, documentName(account, name))
+		c.delete(traits[k].table, documentName(account, e.Name))
 		return nil
 	})
 }

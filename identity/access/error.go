@@ -31,6 +31,9 @@ const (
 	CodeUnmodifiable         = "UnmodifiableEntity"     // 400
 	CodeConcurrent           = "ConcurrentModification" // 409
 	CodeNoPolicies           = "InvalidParameterValue"  // 400; none of the policies listed in the token exists
+	CodeThrottling           = "Throttling"             // 429
+	CodeUnavailable          = "ServiceUnavailable"     // 503
+	CodeDirectoryFailure     = "IDPCommunicationError"  // 400
 	CodePackedPolicyTooLarge = policy.CodePackedPolicyTooLarge
 )
 

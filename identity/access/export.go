@@ -46,6 +46,7 @@ type exportedKey struct {
 	Expires   time.Time `json:"expires,omitzero"`
 	Policy    string    `json:"policy,omitempty"`
 	KeyLabels
+	DirectoryKey
 }
 
 // Format implements fmt.Formatter. It redacts the secrets for all verbs.
@@ -101,7 +102,8 @@ func (s *snapshot) export(firstAccount *Account) *Export {
 		e.Entities[k] = listAll[*Entity](s, traits[k].table)
 	}
 	for _, k := range listAll[*Key](s, tableKeys) {
-		e.Keys = append(e.Keys, &exportedKey{AccessKey: k.AccessKey, SecretKey: k.secret, Account: k.Account, User: k.User, Off: !k.Active, Created: k.Created, Expires: k.Expires, Policy: k.Policy, KeyLabels: k.KeyLabels})
+		e.Keys = append(e.Keys, &exportedKey{AccessKey: k.AccessKey, SecretKey: k.secret, Account: k.Account, User: k.User, Off: !k.Active, Created: k.Created, Expires: k.Expires, Policy: k.Policy,
+			KeyLabels: k.KeyLabels, DirectoryKey: k.DirectoryKey})
 	}
 	return e
 }

@@ -52,7 +52,7 @@ func RootARN(account string) string { return "arn:aws:iam::" + account + ":root"
 // ARN returns the ARN of an entity or policy. kind is "user", "group", "role" or "policy", and path
 // must start and end with a slash.
 func ARN(account, kind, path, name string) string {
-	if hasEscapedNames(kind) {
+	if hasEscapedNames(kind) || IsDirectoryName(name) {
 		name = escapeName(name)
 	}
 	return "arn:aws:iam::" + account + ":" + kind + path + name
@@ -69,7 +69,7 @@ func ParseARN(arn string) (account, kind, name string, ok bool) {
 		return part[4], "root", "", true
 	}
 	kind, rest, ok := strings.Cut(part[5], "/")
-	if name = rest[strings.LastIndexByte(rest, '/')+1:]; hasEscapedNames(kind) {
+	if name = rest[strings.LastIndexByte(rest, '/')+1:]; hasEscapedNames(kind) || isEscapedDirectoryName(name) {
 		name = unescapeName(name)
 	}
 	return part[4], kind, name, ok

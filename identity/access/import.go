@@ -267,6 +267,9 @@ func (j *importJob) importEntity(c *changeSet, e *Entity) (importOutcome, error)
 	have, _ := old.value.(*Entity)
 	switch {
 	case have != nil && have.ID == e.ID:
+		if have.LDAP != nil {
+			e.LDAP = have.LDAP // this cluster follows the directory itself
+		}
 		return j.putRecord(c, t.table, at, what, have, e, count), nil
 	case have != nil && have.isEquivalent(e) && (k != User || j.source.sharesKey(c.snap, have.ID, e.ID)):
 		j.ids[e.ID] = have.ID
@@ -376,6 +379,9 @@ func (j *importJob) importKey(c *changeSet, x *exportedKey) (importOutcome, erro
 		return importOutcome{note: what + " was not imported because its owner was not imported"}, nil
 	}
 	d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy, KeyLabels: x.KeyLabels}
+	if owner := c.snap.byID[user]; owner != nil && owner.LDAP != nil {
+		d.DirectoryKey = DirectoryKey{Username: x.Username, NoAdmin: true}
+	}
 	old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
 	have, _ := old.value.(*Key)
 	if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {

@@ -80,6 +80,7 @@ type KeySpec struct {
 	Policy               string // optional; restricts the key to a subset of its user's permissions
 	Disabled             bool
 	KeyLabels
+	DirectoryKey
 }
 
 // Format implements fmt.Formatter. It redacts the secret key.
@@ -122,7 +123,7 @@ func (s *Store) newKey(spec *KeySpec, expires time.Time) (KeySpec, keyDoc, error
 	if err != nil {
 		return g, keyDoc{}, err
 	}
-	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Disabled: g.Disabled, KeyLabels: g.KeyLabels}
+	d := keyDoc{Created: s.cfg.Now().UTC(), Expires: expires, Policy: g.Policy, Disabled: g.Disabled, KeyLabels: g.KeyLabels, DirectoryKey: g.DirectoryKey}
 	if err := s.validateKeyRestrictions(&d, true); err != nil {
 		return g, d, err
 	}
@@ -191,6 +192,9 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 			return err
 		}
 		d.Account, d.User = account, id
+		if who, _ := ctx.Value(callerKey{}).(caller); id != "" && c.snap.byID[id].LDAP != nil {
+			d.NoAdmin = g.NoAdmin || !who.root && (!who.directorySignIn || who.userID != id)
+		}
 		if _, err := c.snap.findOwnedKey(account, user, g.AccessKey); replace && err == nil {
 			c.put(tableKeys, g.AccessKey, &d)
 			return nil
@@ -300,7 +304,8 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 }
 
 func newKeyDoc(k *Key) *keyDoc {
-	return &keyDoc{Account: k.Account, User: k.User, Disabled: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy, KeyLabels: k.KeyLabels}
+	return &keyDoc{Account: k.Account, User: k.User, Disabled: !k.Active, Paused: k.Paused, Created: k.Created, Expires: k.Expires, Policy: k.Policy, KeyLabels: k.KeyLabels,
+		DirectoryKey: k.DirectoryKey}
 }
 
 // SetUserActive enables or disables all of a user's keys, to emulate MinIO's user status. Enabling
@@ -312,6 +317,9 @@ func (s *Store) SetUserActive(ctx context.Context, account, user string, active 
 		id, err := c.snap.userID(account, user)
 		if err != nil {
 			return err
+		}
+		if e := c.snap.byID[id]; e != nil && e.LDAP != nil { // the user could still sign in
+			return errDirectoryManaged("states")
 		}
 		for _, k := range c.snap.accessKeys(account, id) {
 			if k.Active == active || active && !k.Paused && k.AccessKey != user {

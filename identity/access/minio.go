@@ -40,6 +40,8 @@ func (s *Store) requireLevel(level release.Level, feature string) error {
 func (s *Store) validateMinIOName(kind, name string) error {
 	isInvalid := func(c rune) bool { return c == ',' || !unicode.IsPrint(c) }
 	switch {
+	case kind != "policy" && IsDirectoryName(name):
+		return newError(CodeValidation, "Names that start with %s are reserved for the users and groups of an LDAP directory.", DirectoryPrefix)
 	case isValidName(name, namePunctuation, maxMinIOName) && (kind != User.String() || len(name) <= traits[User].maxNameLen):
 		return nil
 	case kind == User.String():
@@ -57,7 +59,12 @@ func (s *Store) validateMinIOName(kind, name string) error {
 // validateMinIOEntityName is like validateMinIOName, but applies IAM's rules to roles, which MinIO
 // does not have.
 func (s *Store) validateMinIOEntityName(e *Entity) error {
-	if t := traits[e.Kind]; e.Kind == Role {
+	switch t := traits[e.Kind]; {
+	case e.LDAP != nil && (e.Kind == Role || e.Name != DirectoryName(e.LDAP.DN) || e.Account != s.root.Account.ID):
+		return newError(CodeValidation, "The %s does not match its LDAP entry.", e.Kind)
+	case e.LDAP != nil:
+		return s.requireDirectory()
+	case e.Kind == Role:
 		return validateName(t.field, e.Name, t.maxNameLen)
 	}
 	return s.validateMinIOName(e.Kind.String(), e.Name)

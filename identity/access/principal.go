@@ -29,7 +29,8 @@ func (s *snapshot) principalID(principal policy.PrincipalRef) (id string, known 
 		if kind == Role.String() {
 			k = Role
 		}
-		e, err := s.entity(part[4], k, name[strings.LastIndexByte(name, '/')+1:])
+		_, _, name, _ = ParseARN(principal.Name)
+		e, err := s.entity(part[4], k, name)
 		if err != nil || e.ARN() != principal.Name {
 			return "", false
 		}
@@ -75,7 +76,7 @@ func (s *Store) Principal(ctx context.Context, id string) (*Identity, error) {
 	}
 	entity, session, _ := strings.Cut(id, ":")
 	e := n.byID[entity]
-	if e == nil {
+	if e == nil || n.isSuspended(e) {
 		return nil, nil
 	}
 	if a, ok := n.enabledAccount(e.Account); ok && e.Kind == User {

@@ -24,16 +24,17 @@ type callerKey struct{}
 
 // caller describes who requested a change. The zero value has no privileges.
 type caller struct {
-	root         bool
-	userID       string
-	precondition func() error // see WithPrecondition
+	root            bool
+	userID          string
+	directorySignIn bool         // see Identity.IsDirectorySignIn
+	precondition    func() error // see WithPrecondition
 }
 
 // WithCaller returns a context that attributes changes to identity. Changes that affect
 // administrators are denied if the context has no caller, or if the caller is not the server's root
 // access key. As an exception, administrators can manage their own access keys.
 func (s *Store) WithCaller(ctx context.Context, identity *Identity) context.Context {
-	return context.WithValue(ctx, callerKey{}, caller{root: identity == s.root, userID: identity.ID})
+	return context.WithValue(ctx, callerKey{}, caller{root: identity == s.root, userID: identity.ID, directorySignIn: identity.IsDirectorySignIn()})
 }
 
 // AsRoot returns a context in which changes have root privileges. Use it for changes that come from
@@ -59,7 +60,7 @@ type protectedRecords struct {
 
 // isAdministrator reports whether e holds an administrative policy, directly or through a group.
 func (s *snapshot) isAdministrator(e *Entity) bool {
-	return slices.ContainsFunc(e.Attached, s.isAdminAttachment) || slices.ContainsFunc(e.Groups, func(id string) bool {
+	return slices.ContainsFunc(e.Attached, s.isAdminAttachment) || slices.ContainsFunc(s.groupIDs(e), func(id string) bool {
 		g := s.byID[id]
 		return g != nil && slices.ContainsFunc(g.Attached, s.isAdminAttachment)
 	})
@@ -79,7 +80,7 @@ func (s *snapshot) findProtectedRecords() protectedRecords {
 		}
 		protect(e)
 		p.hasRoles = p.hasRoles || e.Kind == Role
-		for _, id := range e.Groups {
+		for _, id := range s.groupIDs(e) {
 			if g := s.byID[id]; g != nil {
 				protect(g)
 			}
@@ -124,6 +125,7 @@ func (s *snapshot) storesAdministrator(table int, c *metapb.DocumentChange) (boo
 	if err := json.Unmarshal(c.Value, &e); err != nil {
 		return false, fmt.Errorf("access: decode %s: %w", c.Collection, err)
 	}
+	e.directoryGroups = e.directoryGroupNames()
 	return s.isAdministrator(&e), nil
 }
 

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/identity/ldap"
 	"holdfast/identity/policy"
 )
 
@@ -25,9 +26,11 @@ import (
 //	oidc-providers       ACCOUNT/host/path in lower case  Provider
 //	replication-sources  name in lower case               sourceDoc
 //	key-usage            access key                       LastUse, the approximate last use
+//	ldap                 "refresh"                        directoryRefresh
 //	access               "changed"                        marker, see below
 //
-// The marker is rewritten with every change to any of these collections except key-usage.
+// The marker is rewritten with every change to any of these collections except key-usage
+// and ldap.
 const (
 	tableAccounts = iota
 	tableEmails
@@ -70,6 +73,7 @@ type keyDoc struct {
 	Expires  time.Time `json:"expires,omitzero"`
 	Policy   string    `json:"policy,omitempty"` // restricts the key to a subset of its user's permissions
 	KeyLabels
+	DirectoryKey
 }
 
 // additionalData returns the AEAD additional data for encrypting the key's secret. The data
@@ -132,6 +136,9 @@ type Entity struct {
 	Attached []Attachment      `json:"attached,omitempty"`
 	Tags     []Tag             `json:"tags,omitempty"`
 	Groups   []string          `json:"groups,omitempty"` // group IDs; users only
+	// LDAP is the last known state of a directory user. For a directory group, only its DN is set. It
+	// is nil for other entities.
+	LDAP *ldap.User `json:"ldap,omitempty"`
 
 	// Trust is the trust policy. This field and the following ones apply only to roles.
 	Trust       string            `json:"trust,omitempty"`
@@ -145,8 +152,9 @@ type Entity struct {
 	// it never has.
 	Promoted int64 `json:"promoted,omitempty"`
 
-	inlinePolicies []*policy.Policy // compiled from Inline, sorted by name
-	trust          *policy.Policy
+	inlinePolicies  []*policy.Policy // compiled from Inline, sorted by name
+	trust           *policy.Policy
+	directoryGroups []string // document names for LDAP.Groups
 }
 
 // ARN returns the entity's ARN.
@@ -177,6 +185,7 @@ func (e *Entity) compile(log *slog.Logger) {
 	for _, name := range e.InlinePolicyNames() {
 		e.inlinePolicies = append(e.inlinePolicies, compileOrDenyAll(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
 	}
+	e.directoryGroups = e.directoryGroupNames()
 	if e.Kind == Role {
 		e.trust = compileOrDenyAll(log, e.Trust, e.trustRules())
 	}
@@ -259,6 +268,7 @@ type Key struct {
 	Expires   time.Time // zero means never
 	Policy    string    // optional; restricts the key to a subset of its user's permissions
 	KeyLabels
+	DirectoryKey
 
 	policies  []*policy.Policy // compiled from Policy
 	secret    string
@@ -326,7 +336,7 @@ func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 			return nil
 		}
 		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Disabled, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,
-			KeyLabels: v.KeyLabels, secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
+			KeyLabels: v.KeyLabels, DirectoryKey: v.DirectoryKey, secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
 		if k.Policy != "" {
 			k.policies = []*policy.Policy{compileOrDenyAll(s.cfg.Logger, k.Policy, keyPolicyRules())}
 		}

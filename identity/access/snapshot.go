@@ -61,6 +61,7 @@ type snapshot struct {
 	canned             map[string]*ManagedPolicy // by ARN
 	adminPolicies      []*ManagedPolicy
 	protected          func() protectedRecords // computed on first use
+	hasDirectory       bool                    // see Config.Directory
 	hasUnreadableGroup map[string]bool         // by account ID
 	byKey              sync.Map                // cache from access key to *Identity
 	attachmentCounts   sync.Map                // cache from account ID to map[Attachment]int
@@ -70,6 +71,7 @@ type snapshot struct {
 func (s *Store) buildIndexes(snap *snapshot) {
 	snap.accounts, snap.emails, snap.byID, snap.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
 	snap.adminPolicies, snap.protected = s.adminPolicies, sync.OnceValue(snap.findProtectedRecords)
+	snap.hasDirectory = s.cfg.Directory != nil
 	add := func(a *Account) {
 		snap.accounts[a.ID], snap.accounts[a.Canonical] = a, a
 		if a.Email != "" {
@@ -99,6 +101,9 @@ func (s *Store) buildIndexes(snap *snapshot) {
 }
 
 func (s *snapshot) entity(account string, kind Kind, name string) (*Entity, error) {
+	if IsDirectoryName(name) {
+		return s.directoryEntity(account, kind, name)
+	}
 	if e, ok := s.tables[traits[kind].table].docs[documentName(account, name)].value.(*Entity); ok {
 		return e, nil
 	}
@@ -140,7 +145,7 @@ func (s *snapshot) attachedPolicies(account string, attachments []Attachment) []
 // user's groups.
 func (s *snapshot) effectivePolicies(e *Entity) []*policy.Policy {
 	all := append(slices.Clone(e.inlinePolicies), s.attachedPolicies(e.Account, e.Attached)...)
-	for _, id := range e.Groups {
+	for _, id := range s.groupIDs(e) {
 		if g := s.byID[id]; g != nil && g.Kind == Group && g.Account == e.Account {
 			all = append(append(all, g.inlinePolicies...), s.attachedPolicies(g.Account, g.Attached)...)
 		} else if g == nil && s.hasUnreadableGroup[e.Account] {
@@ -168,14 +173,18 @@ func rootIdentity(account *Account, usage *keyUsage) *Identity {
 // userIdentity returns the identity of a user.
 func (s *snapshot) userIdentity(account *Account, user *Entity, usage *keyUsage) *Identity {
 	policies := s.effectivePolicies(user)
-	return &Identity{
+	i := &Identity{
 		Principal: policy.Principal{Type: policy.User, Account: account.ID, CanonicalID: account.Canonical, ARN: user.ARN(), Name: user.Name, ID: user.ID},
 		Account:   *account, Policies: policies, Tags: tagConditionKeys(principalTag, user.Tags), usage: usage, adminGrants: s.adminGrants(policies),
 	}
+	if user.LDAP != nil {
+		s.setDirectoryUser(i, user, "")
+	}
+	return i
 }
 
 // keyIdentity returns the identity of the key's owner. It returns nil if the owner has been deleted
-// or the owner's account is disabled.
+// or is inactive in its directory, or the owner's account is disabled.
 func (s *snapshot) keyIdentity(k *Key) *Identity {
 	if i, ok := s.byKey.Load(k.AccessKey); ok {
 		return i.(*Identity)
@@ -184,6 +193,7 @@ func (s *snapshot) keyIdentity(k *Key) *Identity {
 	if i != nil {
 		i.secretMAC, i.Session, i.Ends = k.secretMAC, k.policies, k.Expires
 		i.key = k
+		s.applyDirectoryKey(i, k)
 	}
 	s.byKey.Store(k.AccessKey, i)
 	return i
@@ -198,7 +208,7 @@ func (s *snapshot) newIdentity(account, user string, usage *keyUsage) *Identity 
 		return rootIdentity(a, usage)
 	}
 	e := s.byID[user]
-	if e == nil || e.Kind != User || e.Account != account {
+	if e == nil || e.Kind != User || e.Account != account || s.isSuspended(e) {
 		return nil
 	}
 	return s.userIdentity(a, e, usage)

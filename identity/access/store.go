@@ -33,6 +33,8 @@ type Store struct {
 	refreshLock chan struct{}                 // held during a refresh
 	writeLock   chan struct{}                 // held during a write
 
+	directory directoryMonitor
+
 	mu         sync.Mutex
 	usage      map[string]*keyUsage // by access key
 	savedUsage map[string]int64

@@ -92,7 +92,7 @@ func (s *Store) entitySubject(snap *snapshot, a *Account, k Kind, name string) (
 func (s *Store) keySubject(snap *snapshot, k *Key) *Subject {
 	identity := snap.keyIdentity(k)
 	if identity == nil {
-		return &Subject{Origins: map[*policy.Policy]Origin{}, Unusable: "the owner of the access key is deleted, or its account is disabled"}
+		return &Subject{Origins: map[*policy.Policy]Origin{}, Unusable: "the owner of the access key is deleted or not active in the LDAP directory, or its account is disabled"}
 	}
 	subject := snap.newSubject(identity, snap.byID[k.User])
 	for _, p := range k.policies {
@@ -113,25 +113,36 @@ func (s *snapshot) newSubject(identity *Identity, e *Entity) *Subject {
 	if e == nil {
 		return subject
 	}
+	if s.isSuspended(e) && e.Kind == User {
+		subject.Unusable = "the user is not active in the LDAP directory"
+	}
+	for _, holder := range slices.Backward(s.policyHolders(e)) { // the first holder of a policy wins
+		maps.Copy(subject.Origins, s.policyOrigins(holder))
+	}
+	return subject
+}
+
+// policyHolders returns an entity, followed by its groups.
+func (s *snapshot) policyHolders(e *Entity) []*Entity {
 	holders := []*Entity{e}
-	for _, id := range e.Groups {
+	for _, id := range s.groupIDs(e) {
 		if g := s.byID[id]; g != nil {
 			holders = append(holders, g)
 		}
 	}
-	for _, h := range holders {
-		for i, name := range slices.Sorted(maps.Keys(h.Inline)) {
-			subject.Origins[h.inlinePolicies[i]] = Origin{Name: name, HolderKind: h.Kind.String(), Holder: h.Name}
-		}
-		for _, a := range h.Attached {
-			m, err := s.managedPolicy(h.Account, a.ARN)
-			if err != nil || m.ID != a.ID {
-				continue
-			}
-			if _, seen := subject.Origins[m.compiled]; !seen {
-				subject.Origins[m.compiled] = Origin{Name: m.Name, ARN: a.ARN, HolderKind: h.Kind.String(), Holder: h.Name}
-			}
+	return holders
+}
+
+// policyOrigins returns the inline and attached policies of an entity.
+func (s *snapshot) policyOrigins(e *Entity) map[*policy.Policy]Origin {
+	origins := map[*policy.Policy]Origin{}
+	for i, name := range e.InlinePolicyNames() {
+		origins[e.inlinePolicies[i]] = Origin{Name: name, HolderKind: e.Kind.String(), Holder: e.Name}
+	}
+	for _, a := range e.Attached {
+		if m, err := s.managedPolicy(e.Account, a.ARN); err == nil && m.ID == a.ID {
+			origins[m.compiled] = Origin{Name: m.Name, ARN: a.ARN, HolderKind: e.Kind.String(), Holder: e.Name}
 		}
 	}
-	return subject
+	return origins
 }

@@ -48,6 +48,8 @@ type claims struct {
 	Padding    string       `json:"padding,omitempty"`
 	Web        *webIdentity `json:"web,omitempty"`    // set if the session was created with an identity provider's token
 	Lineage    Lineage      `json:"lineage,omitzero"` // ignored by releases up to 0.3.0
+	// Directory is set if the session is derived from a directory user, possibly through roles.
+	Directory *directorySession `json:"ldap,omitempty"`
 
 	outlivesKey bool // set for a Reference, which stays valid after the parent key is rotated
 }
@@ -82,7 +84,7 @@ type Session struct {
 	sigv4.Credentials
 	Expires time.Time
 	Packed  int // token size as a percentage of the maximum
-	// ARN and ID are set only for a federated session, which has no role.
+	// ARN and ID are set only for the sign-in of a bearer or directory user that has no role.
 	ARN, ID string
 }
 
@@ -102,6 +104,9 @@ type SessionOptions struct {
 	// Lineage records the origin of the session. If Bearer is not nil, the bearer's lineage is used
 	// instead.
 	Lineage Lineage
+	// Caller is the identity that assumes the role, or nil. If it is derived from a directory user, the
+	// session is valid only while that user is active.
+	Caller *Identity
 
 	web *webIdentity
 }
@@ -122,7 +127,7 @@ func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKe
 	if len(identity.Session) > 0 && (opts.Policy != "" || len(opts.PolicyARNs) > 0) {
 		return Session{}, newError(CodeValidation, "The access key has its own policy, so its sessions cannot have a session policy. Use a key without a policy.")
 	}
-	c := claims{Account: identity.Account.ID, ParentKey: accessKey, ParentMAC: identity.secretMAC}
+	c := claims{Account: identity.Account.ID, ParentKey: accessKey, ParentMAC: identity.secretMAC, Directory: identity.directory}
 	if identity.Type == policy.User {
 		c.Entity = identity.ID
 	}
@@ -139,7 +144,11 @@ func (s *Store) NewRoleSession(ctx context.Context, role *Entity, opts SessionOp
 			return Session{}, err
 		}
 	}
-	return s.newSession(ctx, claims{Account: role.Account, Entity: role.ID}, opts)
+	c := claims{Account: role.Account, Entity: role.ID}
+	if opts.Caller != nil {
+		c.Directory = opts.Caller.directory
+	}
+	return s.newSession(ctx, c, opts)
 }
 
 // newSession validates opts and creates a session for the account and entity in c.
@@ -273,6 +282,13 @@ func (s *Store) lookupSession(ctx context.Context, accessKey, token string) (sig
 		return sigv4.Credentials{}, err
 	}
 	identity := s.sessionIdentity(n, &c)
+	// A sign-in on another node may have only just created or activated the user's record.
+	if identity == nil && c.isDirectorySignIn() && s.cfg.Now().Sub(time.Unix(c.Issued, 0)) < time.Minute {
+		if n, err = s.freshSnapshot(ctx); err != nil {
+			return sigv4.Credentials{}, err
+		}
+		identity = s.sessionIdentity(n, &c)
+	}
 	if identity == nil {
 		return sigv4.Credentials{}, sigv4.InvalidToken()
 	}
@@ -293,11 +309,11 @@ func (s *Store) isParentKeyValid(snap *snapshot, c *claims) bool {
 // parent key is no longer valid.
 func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 	a, ok := snap.enabledAccount(c.Account)
-	if !ok {
+	if !ok || c.Directory != nil && !snap.isDirectorySessionValid(c.Directory) {
 		return nil
 	}
 	e := snap.byID[c.Entity]
-	if c.Web == nil && (e == nil || e.Kind != Role) && !c.outlivesKey && !s.isParentKeyValid(snap, c) {
+	if c.Web == nil && (e == nil || e.Kind != Role) && !c.outlivesKey && !c.isDirectorySignIn() && !s.isParentKeyValid(snap, c) {
 		return nil
 	}
 	var identity *Identity
@@ -331,10 +347,11 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 		}
 		identity.Session, identity.Ends = append(identity.Session, k.policies...), k.Expires
 		identity.key = k
+		snap.applyDirectoryKey(identity, k)
 	}
 	identity.claims, identity.adminGrants = c, snap.sessionAdminGrants(identity, c)
 	identity.Temporary, identity.Expires = true, time.Unix(c.Expires, 0).UTC()
-	identity.Lineage = c.lineage()
+	identity.Lineage, identity.directory = c.lineage(), c.Directory
 	if identity.Tags == nil {
 		identity.Tags = map[string][]string{}
 	}

@@ -95,6 +95,7 @@ type Principal struct {
 	ARN        string
 	SessionARN string // for an assumed role: arn:aws:sts::ACCOUNT:assumed-role/ROLE/SESSION
 	Name       string // the user name (aws:username), or a service name such as LogDelivery
+	Username   string // replaces Name as the value of aws:username, unless it is empty
 	ID         string // aws:userid: the unique ID for a user, the account ID for a root user, or ROLEID:SESSION
 }
 
@@ -158,7 +159,7 @@ func (e *env) lookupKey(key string) []string {
 		}
 	case "aws:username":
 		if e.Principal.Type == User {
-			v = e.Principal.Name
+			v = cmp.Or(e.Principal.Username, e.Principal.Name)
 		}
 	case "aws:resourceaccount", "s3:resourceaccount":
 		v = e.Resource.BucketOwner

@@ -16,6 +16,7 @@ const (
 	CertificateInvalid  Code = "certificate-invalid"
 	LimitTooLow         Code = "limit-too-low"
 	BootstrapFailed     Code = "bootstrap-failed"
+	LDAPFailing         Code = "ldap-failing"
 	CredentialsDiffer   Code = "credentials-differ"
 	PasswordWeak        Code = "password-weak"
 	VersionsDiffer      Code = "versions-differ"

@@ -20,7 +20,8 @@ const placeholder = "REDACTED"
 // decoding %XX and \u00XX escapes repeatedly. Text takes time linear in len(s).
 //
 // An encoded separator does not end a value, because it cannot be distinguished from a part of the
-// value. Everything up to the next literal separator is removed.
+// value. Everything up to the next literal separator is removed. After LDAPPassword, the rest of s
+// is removed.
 func Text(s string) string {
 	if s = redactUserInfo(s); !strings.ContainsAny(s, `=%\`) {
 		return s
@@ -34,6 +35,10 @@ func Text(s string) string {
 		before, ok := bytes.CutSuffix(decoded, []byte("="))
 		if !ok {
 			continue
+		}
+		if bytes.HasSuffix(before, []byte("ldappassword")) && i < len(s) {
+			// A password that the client did not encode can contain any separator.
+			return out.String() + s[copied:i] + placeholder
 		}
 		if endsWithSecretName(before) {
 			if n := valueLen(s[i:]); n > 0 {

@@ -147,3 +147,11 @@ func FuzzText(f *testing.F) {
 		}
 	})
 }
+
+func TestTextRemovesEverythingAfterLDAPPassword(t *testing.T) {
+	for _, name := range []string{"LDAPPassword=", "ldappassword%3D", "LDAP%50assword="} {
+		if got := Text("/?LDAPUsername=ann&" + name + `a&b": c`); got != "/?LDAPUsername=ann&"+name+placeholder {
+			t.Errorf("got %q", got)
+		}
+	}
+}

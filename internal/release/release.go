@@ -136,6 +136,8 @@ const (
 	// MinIOIdentities is the level at which users, groups and policies can have names that IAM does not
 	// allow, groups can be disabled, and the built-in policies with MinIO's implied permissions exist.
 	MinIOIdentities Level = 5
+	// DirectoryUsers is the level at which the users of an LDAP directory can have sessions and keys.
+	DirectoryUsers Level = 5
 	// RetainedEvents is the level at which an acknowledgment can remove delivered events from an outbox
 	// while older events stay in it.
 	RetainedEvents Level = 5

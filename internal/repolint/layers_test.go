@@ -29,7 +29,7 @@ func layers() [][]string {
 		{"exchange/client"},
 		{"identity/access"},
 		{"identity/miniopolicy"},
-		{"identity/sigv4", "identity/policy", "identity/oidc"},
+		{"identity/sigv4", "identity/policy", "identity/oidc", "identity/ldap"},
 		{"object"},
 		{"object/ciphertext"},
 		{"cluster/operations", "cluster/broadcast", "cluster/revive"},
@@ -72,7 +72,7 @@ func layerOf(dir string) (layer int, entry string) {
 
 // testOnlyPackages lists the packages that only tests may import.
 func testOnlyPackages() []string {
-	return []string{"internal/testsupport/browsertest", "internal/testsupport/clitest", "internal/testsupport/slowtest", "internal/sim", "internal/repolint", "internal/testsupport/rpctest", "internal/testsupport/nodetest", "internal/testsupport/servertest", "internal/testsupport/oidctest", "internal/testsupport/sigv4test"}
+	return []string{"internal/testsupport/browsertest", "internal/testsupport/clitest", "internal/testsupport/slowtest", "internal/sim", "internal/repolint", "internal/testsupport/rpctest", "internal/testsupport/nodetest", "internal/testsupport/servertest", "internal/testsupport/oidctest", "internal/testsupport/ldaptest", "internal/testsupport/sigv4test"}
 }
 
 func TestPackagesImportOnlyLayersBelow(t *testing.T) {

@@ -20,6 +20,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/identity/access"
+	"holdfast/identity/ldap"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/id"
 	"holdfast/internal/secret"
@@ -56,6 +57,12 @@ type Store struct {
 // created.
 func New(t *testing.T, options ...func(*s3.Config)) *Store {
 	t.Helper()
+	return NewWithDirectory(t, nil, options...)
+}
+
+// NewWithDirectory is like New, but also lets the users of an LDAP directory sign in.
+func NewWithDirectory(t *testing.T, directory *ldap.Directory, options ...func(*s3.Config)) *Store {
+	t.Helper()
 	s := &Store{Meta: metatest.New(4)}
 	var drives []node.Drive
 	placer := fixedPlacer{}
@@ -77,7 +84,7 @@ func New(t *testing.T, options ...func(*s3.Config)) *Store {
 	must(t, err)
 	root, err := secret.NewRoot(User, Key)
 	must(t, err)
-	s.Access, err = access.New(access.Config{Metadata: s.Meta, Secret: s.Secret, Root: root})
+	s.Access, err = access.New(access.Config{Metadata: s.Meta, Secret: s.Secret, Root: root, Directory: directory})
 	must(t, err)
 	config := s3.Config{Engine: s.Engine, Credentials: s.Access.Lookup, Directory: s.Access, Sources: s.Access}
 	for _, f := range options {
