@@ -41,7 +41,7 @@ func (s *server) newAccessStore() (*access.Store, error) {
 	}
 	return access.New(access.Config{
 		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: sessions, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
-		Directory: directory, Level: func() release.Level { return s.directory.View().Level },
+		Directory: directory, TypedNames: s.cfg.LDAP.TypedNames, Level: func() release.Level { return s.directory.View().Level },
 	})
 }
 
@@ -90,7 +90,7 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 		Options: importer.ServerOptions{
 			AnyRegion: s.cfg.AnyRegion, IgnoreACLs: s.cfg.IgnoreACLs, PlaceholderRoles: s.cfg.PlaceholderRoles, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
 			PostSignatureV2: s.cfg.PostSignatureV2, CORSOrigins: s.cfg.CORSOrigins, Domains: s.cfg.Domains,
-			LDAP: s.cfg.LDAP.Enabled(), NestedGroups: s.cfg.LDAP.NestedGroups,
+			LDAP: s.cfg.LDAP.Enabled(), NestedGroups: s.cfg.LDAP.NestedGroups, TypedNames: s.cfg.LDAP.TypedNames,
 		},
 		CheckMasterKey: func(ctx context.Context, keyID string) error {
 			return kms.CheckKey(ctx, keys, s.cfg.kmsNames(accessStore.FirstAccount().ID), keyID)

@@ -45,5 +45,6 @@ func (t *translation) applyLDAP() {
 	t.setFrom("ldap-group-base", prefix+"GROUP_SEARCH_BASE_DN")
 	t.setFrom("ldap-group-filter", prefix+"GROUP_SEARCH_FILTER")
 	t.set("ldap-nested-groups", "--"+Flag, "false") // MinIO applies only the groups that the filter finds
+	t.enable("ldap-typed-names")
 	t.get(prefix + "COMMENT")
 }

@@ -27,6 +27,7 @@ func (l *ldapFlags) bind(f *pflag.FlagSet) {
 	f.StringVar(&l.groupBases, "ldap-group-base", "", "`DN` below which to search for groups; separate several with semicolons (default: users have no groups)")
 	f.StringVar(&l.GroupFilter, "ldap-group-filter", "", "`filter` that finds a member's groups, with %d for its DN or %s for the user name, such as (member=%d)")
 	cmdline.BoolVar(f, &l.NestedGroups, "ldap-nested-groups", true, "also apply the policies of the groups that contain a user's groups")
+	cmdline.BoolVar(f, &l.TypedNames, "ldap-typed-names", false, "let policies see a user name as it was typed, as in MinIO, instead of the directory's spelling")
 }
 
 // config returns the validated settings.

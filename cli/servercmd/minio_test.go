@@ -196,7 +196,7 @@ func TestMinIOLDAPSettings(t *testing.T) {
 			if got := fmt.Sprintf("%v plaintext=%v unverified=%v nested=%v", c.URLs, c.Plaintext, c.SkipVerify, c.NestedGroups); got != want || err != nil || warnings != "" {
 				t.Errorf("got %s, %v, %q; want %s", got, err, warnings, want)
 			}
-			if c.Enabled() && (len(c.UserBases) != 2 || c.UserFilter != "(uid=%s)" || c.BindPassword.Reveal() != "canary" || strings.Contains(fmt.Sprintf("%+v", c), "canary")) {
+			if c.Enabled() && (!c.TypedNames || len(c.UserBases) != 2 || c.UserFilter != "(uid=%s)" || c.BindPassword.Reveal() != "canary" || strings.Contains(fmt.Sprintf("%+v", c), "canary")) {
 				t.Errorf("got %+v", c)
 			}
 		})

@@ -16,7 +16,7 @@ import (
 // accepts. The fields of server.Config with the same names describe them.
 type ServerOptions struct {
 	AnyRegion, IgnoreACLs, PlaceholderRoles, SecretsOverHTTP, PostSignatureV2 bool
-	LDAP, NestedGroups                                                        bool
+	LDAP, NestedGroups, TypedNames                                            bool
 	CORSOrigins, Domains                                                      []string
 }
 
@@ -93,6 +93,7 @@ func (s *minioSettings) changes(o *ServerOptions, region string) (all []Behavior
 	add(len(s.Services.Audit) > 0, "", "the source's audit targets are not imported, and audit entries have different fields and operation names")
 	add(s.Services.LDAP.Status != "" && !o.LDAP, "--ldap-url URL", "LDAP users cannot sign in")
 	add(s.Services.LDAP.Status != "" && o.LDAP && o.NestedGroups, "--ldap-nested-groups=false", "LDAP users also get the policies of the groups that contain their groups")
+	add(s.Services.LDAP.Status != "" && !o.TypedNames, "--ldap-typed-names", "${ldap:username} is spelled as in the directory, whereas MinIO keeps the case that the user types")
 	for _, text := range []string{
 		"requests with Signature Version 2 in a header are rejected",
 		"an unknown access key gets SignatureDoesNotMatch instead of InvalidAccessKeyId",

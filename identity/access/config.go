@@ -47,6 +47,8 @@ type Config struct {
 	SignIn oidc.SignIn
 	// Directory is the LDAP directory whose users can sign in, or nil.
 	Directory *ldap.Directory
+	// TypedNames makes policies see a directory user's name as it was typed at sign-in, as in MinIO.
+	TypedNames bool
 	// Level returns the cluster's active protocol level. The default is the highest level.
 	Level func() release.Level
 	// Rand is the source of randomness. The default is crypto/rand.Reader.

@@ -42,7 +42,7 @@ func DirectoryName(dn string) string {
 // DirectoryKey holds the properties of an access key that apply only to a directory user.
 type DirectoryKey struct {
 	// Username is the spelling of the user's name that policies see for this key. MinIO uses the
-	// spelling with which the user signed in, so an imported key must keep it.
+	// spelling with which the user signed in, so an imported key must keep it. See also Config.TypedNames.
 	Username string `json:"ldap_username,omitempty"`
 	// NoAdmin withholds the user's administrative policies from the key. It is set unless root or the
 	// user created the key, because the directory can promote a user without involving root.
@@ -53,6 +53,7 @@ type DirectoryKey struct {
 type directorySession struct {
 	User string `json:"user"`           // unique ID
 	UUID string `json:"uuid,omitempty"` // see ldap.User
+	Name string `json:"name,omitempty"` // the name as it was typed; see Config.TypedNames
 }
 
 // directoryEntity returns the directory entity with the given name. A user can also be specified as
@@ -108,8 +109,8 @@ func (s *snapshot) isDirectorySessionValid(d *directorySession) bool {
 	return e != nil && e.LDAP != nil && !s.isSuspended(e) && e.LDAP.UUID == d.UUID
 }
 
-// setDirectoryUser adds the condition keys of a directory user to the user's identity. spelling is
-// DirectoryKey.Username, or "".
+// setDirectoryUser adds the condition keys of a directory user to the user's identity. Policies see
+// spelling if it is one of the user's names.
 func (s *snapshot) setDirectoryUser(i *Identity, e *Entity, spelling string) {
 	name := e.LDAP.Spelling(spelling)
 	tags := map[string][]string{"ldap:user": {e.LDAP.DN}, "ldap:username": {name}}
@@ -117,7 +118,7 @@ func (s *snapshot) setDirectoryUser(i *Identity, e *Entity, spelling string) {
 		tags["ldap:groups"] = e.LDAP.Groups
 	}
 	maps.Copy(tags, tagConditionKeys(principalTag, e.Tags))
-	i.Tags, i.directory = tags, &directorySession{e.ID, e.LDAP.UUID}
+	i.Tags, i.directory = tags, &directorySession{User: e.ID, UUID: e.LDAP.UUID}
 	// As in MinIO, aws:username is the same as ldap:username, unless that would expose the data of a
 	// local user.
 	if _, taken := s.tables[tableUsers].docs[documentName(e.Account, name)]; !taken {
@@ -210,7 +211,10 @@ func (s *Store) NewDirectorySession(ctx context.Context, address, name, password
 	if !hasPolicies {
 		return u, Session{}, newError(CodeAccessDenied, "No policy is attached to %s or to any of its groups. Ask an administrator for access.", u.DN)
 	}
-	c := claims{Account: e.Account, Entity: e.ID, Directory: &directorySession{e.ID, e.LDAP.UUID}}
+	c := claims{Account: e.Account, Entity: e.ID, Directory: &directorySession{User: e.ID, UUID: e.LDAP.UUID}}
+	if s.cfg.TypedNames {
+		c.Directory.Name = strings.TrimSpace(name)
+	}
 	session, err := s.newSession(ctx, c, SessionOptions{Policy: opts.Policy, Duration: opts.Duration})
 	session.ARN, session.ID = e.ARN(), e.ID
 	return u, session, err

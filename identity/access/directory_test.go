@@ -289,3 +289,19 @@ func TestImportKeepsDirectoryUsersBoundToTheDirectory(t *testing.T) {
 		t.Error("the imported key outlives its user")
 	}
 }
+
+func TestTypedNamesReachSessionsAndKeys(t *testing.T) {
+	f := newDirectoryFixture(t)
+	s := f.store
+	s.cfg.TypedNames = true
+	_, session, err := s.NewDirectorySession(t.Context(), "", " Ann", ldaptest.Password("ann"), SessionOptions{Duration: time.Hour})
+	check(t, err)
+	ann := sessionIdentityOf(t, s, session)
+	key, _, err := s.CreateKey(s.WithCaller(t.Context(), ann), f.account, ann.Name, nil, time.Time{})
+	check(t, err)
+	for _, i := range []*Identity{ann, lookupIdentity(t, s, key.AccessKey)} {
+		if i.Username != "Ann" || i.Tags["ldap:username"][0] != "Ann" {
+			t.Errorf("got %q and %q", i.Username, i.Tags["ldap:username"])
+		}
+	}
+}

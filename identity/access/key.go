@@ -192,8 +192,10 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 			return err
 		}
 		d.Account, d.User = account, id
-		if who, _ := ctx.Value(callerKey{}).(caller); id != "" && c.snap.byID[id].LDAP != nil {
-			d.NoAdmin = g.NoAdmin || !who.root && (!who.directorySignIn || who.userID != id)
+		if who, _ := ctx.Value(callerKey{}).(caller); who.signIn != nil && who.signIn.User == id {
+			d.Username = who.signIn.Name
+		} else if id != "" && c.snap.byID[id].LDAP != nil {
+			d.NoAdmin = g.NoAdmin || !who.root
 		}
 		if _, err := c.snap.findOwnedKey(account, user, g.AccessKey); replace && err == nil {
 			c.put(tableKeys, g.AccessKey, &d)

@@ -24,17 +24,21 @@ type callerKey struct{}
 
 // caller describes who requested a change. The zero value has no privileges.
 type caller struct {
-	root            bool
-	userID          string
-	directorySignIn bool         // see Identity.IsDirectorySignIn
-	precondition    func() error // see WithPrecondition
+	root         bool
+	userID       string
+	signIn       *directorySession // set if Identity.IsDirectorySignIn
+	precondition func() error      // see WithPrecondition
 }
 
 // WithCaller returns a context that attributes changes to identity. Changes that affect
 // administrators are denied if the context has no caller, or if the caller is not the server's root
 // access key. As an exception, administrators can manage their own access keys.
 func (s *Store) WithCaller(ctx context.Context, identity *Identity) context.Context {
-	return context.WithValue(ctx, callerKey{}, caller{root: identity == s.root, userID: identity.ID, directorySignIn: identity.IsDirectorySignIn()})
+	who := caller{root: identity == s.root, userID: identity.ID}
+	if identity.IsDirectorySignIn() {
+		who.signIn = identity.directory
+	}
+	return context.WithValue(ctx, callerKey{}, who)
 }
 
 // AsRoot returns a context in which changes have root privileges. Use it for changes that come from

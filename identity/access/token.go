@@ -327,7 +327,9 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 	case e == nil || e.Account != c.Account || c.Web != nil && e.Kind != Role:
 		return nil
 	case e.Kind == User:
-		identity = snap.userIdentity(a, e, nil)
+		if identity = snap.userIdentity(a, e, nil); c.isDirectorySignIn() {
+			snap.setDirectoryUser(identity, e, c.Directory.Name)
+		}
 	case e.Kind == Role:
 		identity = &Identity{Principal: policy.Principal{
 			Type: policy.AssumedRole, Account: a.ID, CanonicalID: a.Canonical, ARN: e.ARN(), ID: e.ID + ":" + c.Name,

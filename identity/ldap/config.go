@@ -42,6 +42,8 @@ type Config struct {
 	GroupFilter string
 	// NestedGroups makes a user a member of the groups that contain the user's groups.
 	NestedGroups bool
+	// TypedNames is the value of access.Config.TypedNames.
+	TypedNames bool
 }
 
 // Enabled reports whether a directory is configured.
