@@ -31,7 +31,8 @@ func (c *call) assumeRoleWithLDAPIdentity() (err error) {
 	address, _ := c.s.cfg.ClientInfo(c.r)
 	user, s, err := c.s.cfg.Store.NewDirectorySession(c.ctx, address, name, password, opts)
 	if user != nil {
-		auditing.EntryFromContext(c.ctx).Subject = user.DN
+		e, account := auditing.EntryFromContext(c.ctx), c.s.cfg.Store.FirstAccount().ID
+		e.Account, e.User = account, access.ARN(account, access.User.String(), "/", access.DirectoryName(user.DN))
 	}
 	if err == nil {
 		c.writeAssumedRole(&s, s.ARN, s.ID)

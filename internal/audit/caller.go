@@ -2,6 +2,7 @@ package audit
 
 import (
 	"cmp"
+	"net/url"
 	"slices"
 	"strings"
 )
@@ -12,6 +13,7 @@ import (
 //	root                     an account's root user
 //	lifecycle                a lifecycle rule
 //	ann                      an IAM user; a reserved name gets a prefix, as in user/root
+//	ldap:uid=ann,dc=example  a user of the LDAP directory
 //	role/etl/job7            a session of the role etl
 //	federated-user/ann       a session without a role, from an identity provider
 //	oidc/ann                 a client that requests a session with a verified token
@@ -27,6 +29,9 @@ func (e *Entry) Caller() string {
 		return "role/" + path
 	case kind == "user" && isReservedName(lastPathElement(path)):
 		return "user/" + lastPathElement(path)
+	case kind == "user" && strings.HasPrefix(path, "ldap%3A") && strings.Contains(path, "="):
+		name, _ := url.PathUnescape(path) // an invalid escape yields ""
+		return cmp.Or(name, path)
 	case kind == "user":
 		return lastPathElement(path)
 	case resource != "":
