@@ -22,8 +22,8 @@ func readCompatibilityPage(t *testing.T) string {
 	return string(page)
 }
 
-// parseTableRows maps the first cell (a name in backquotes) to the second cell for each table row
-// between two headings.
+// parseTableRows maps each name in the first cell (in backquotes) to the second cell, for each table
+// row between two headings.
 func parseTableRows(t *testing.T, from, to string) map[string]string {
 	t.Helper()
 	_, part, ok := strings.Cut(readCompatibilityPage(t), "\n"+from+"\n")
@@ -32,11 +32,13 @@ func parseTableRows(t *testing.T, from, to string) map[string]string {
 		t.Fatalf("there is nothing between %q and %q", from, to)
 	}
 	list := map[string]string{}
-	for _, m := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\| ([^|]+) \\|").FindAllStringSubmatch(part, -1) {
-		if list[m[1]] != "" {
-			t.Errorf("%s is listed twice", m[1])
+	for _, m := range regexp.MustCompile("(?m)^\\| `([^|]+)` \\| ([^|]+) \\|").FindAllStringSubmatch(part, -1) {
+		for name := range strings.SplitSeq(m[1], "`, `") {
+			if list[name] != "" {
+				t.Errorf("%s is listed twice", name)
+			}
+			list[name] = m[2]
 		}
-		list[m[1]] = m[2]
 	}
 	return list
 }
