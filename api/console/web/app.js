@@ -1,6 +1,7 @@
 // The application shell: navigation, the current page and global overlays.
 
 import { setLanguage, html, language, languages, t, useEffect, useState } from './language.js';
+import { directoryUser } from './api/ldap.js';
 import { MyKeys } from './pages/accesskeys.js';
 import { Activity } from './pages/activity.js';
 import { BucketAccess } from './pages/bucketaccess.js';
@@ -78,7 +79,7 @@ function Frame({ who }) {
       <header class="side">
         <a class="brand" href=${link('buckets')}><img src="icon.svg" alt="" />Holdfast</a>
         <${Navigation} pages=${pages} current=${within} session=${who} />
-        <div class="who"><span title=${who.arn}>${nameOf(who.arn)}</span>
+        <div class="who"><span title=${directoryUser(who.arn) || who.arn}>${nameOf(who.arn)}</span>
           <select aria-label="Language" title="Language" onChange=${(/** @type {any} */ e) => setLanguage(e.target.value)}>${languages.map((code) => html`<option value=${code} selected=${code === language}>${code.toUpperCase()}</option>`)}</select>
           <${Button} kind="plain" icon="theme" label="Change theme" onClick=${() => toast(t`Theme: ${nextTheme()}`)} />
           <${Button} kind="plain" icon="exit" label="Sign out" onClick=${() => (transfers.get().some(isActive) || hasUnsavedKeys() ? setLeaving(true) : signOut())} /></div>

@@ -5,6 +5,7 @@
 
 import { t } from './language.js';
 import { forgetAllKeys } from './api/customerkey.js';
+import { directoryUser } from './api/ldap.js';
 import { ApiError, invalidKeyCodes, send } from './api/request.js';
 import { newSession, SignedOut } from './api/sign.js';
 import { parse, text } from './api/xml.js';
@@ -151,7 +152,16 @@ export function syncTabs() {
   trackUnload(() => status.get().signedIn);
 }
 
-addEventListener('keygone', () => expireSession(t`Your access key is no longer valid.`));
+addEventListener('keygone', () => expireSession(session.get()?.token ? t`Your session is no longer valid.` : t`Your access key is no longer valid.`));
 
-/** Returns the user name in an ARN. @param {string} arn */
-export const nameOf = (arn) => (arn.endsWith(':root') ? 'root' : arn.split('/').slice(1).join('/') || arn);
+/**
+ * Returns the user name in an ARN. For a directory user, it returns the first value of the DN.
+ * @param {string} arn
+ */
+export function nameOf(arn) {
+  const [, value] = directoryUser(arn).match(/=((?:\\.|[^,+])+)/) ?? [];
+  if (value) {
+    return value.replace(/\\(\W)/g, '$1') + ' (LDAP)';
+  }
+  return arn.endsWith(':root') ? 'root' : arn.split('/').slice(1).join('/') || arn;
+}

@@ -1,5 +1,6 @@
 // Users, groups, policies and access keys.
 
+import { inactiveReason, isDirectoryName } from './ldap.js';
 import { send } from './request.js';
 import { child, children, parse, text } from './xml.js';
 
@@ -39,10 +40,13 @@ export async function listIAM(session, action, element, parameters = {}) {
   }
 }
 
-/** @typedef {{name: string, arn: string, created: string}} Entity */
+/**
+ * inactive is the reason why a directory user has no access, or "".
+ * @typedef {{name: string, arn: string, created: string, inactive: string}} Entity
+ */
 
 /** @param {string} kind User, Group or Policy @returns {(e: Element) => Entity} */
-const entity = (kind) => (e) => ({ name: text(e, kind + 'Name'), arn: text(e, 'Arn'), created: text(e, 'CreateDate') });
+const entity = (kind) => (e) => ({ name: text(e, kind + 'Name'), arn: text(e, 'Arn'), created: text(e, 'CreateDate'), inactive: inactiveReason(e) });
 
 /** @param {Session} session */
 export const listUsers = async (session) => (await listIAM(session, 'ListUsers', 'Users')).map(entity('User'));
@@ -131,12 +135,10 @@ export async function deleteEntity(session, kind, name) {
     for (const { id } of await listKeys(session, name)) {
       await callIAM(session, 'DeleteAccessKey', { ...who, AccessKeyId: id });
     }
-    for (const group of await listGroupsOf(session, name)) {
-      await callIAM(session, 'RemoveUserFromGroup', { ...who, GroupName: group.name });
-    }
-  } else {
-    for (const user of await listMembers(session, name)) {
-      await callIAM(session, 'RemoveUserFromGroup', { ...who, UserName: user.name });
+  }
+  if (!isDirectoryName(name)) { // memberships in the directory do not prevent the deletion
+    for (const other of await (kind === 'User' ? listGroupsOf : listMembers)(session, name)) {
+      await callIAM(session, 'RemoveUserFromGroup', { ...who, [kind === 'User' ? 'GroupName' : 'UserName']: other.name });
     }
   }
   await callIAM(session, 'Delete' + kind, who);

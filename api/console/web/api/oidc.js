@@ -2,13 +2,13 @@
 // AssumeRoleWithWebIdentity.
 
 import { t } from '../language.js';
-import { failure } from './request.js';
+import { failure, idleTimeout } from './request.js';
 import { hex } from './sign.js';
 import { child, parse, text } from './xml.js';
 
 /**
- * The configured identity provider, or {} if there is none.
- * @typedef {{issuer?: string, client_id?: string, scopes?: string[], role_arn?: string}} Provider
+ * The configured identity provider, if any. ldap is set if directory users can sign in.
+ * @typedef {{issuer?: string, client_id?: string, scopes?: string[], role_arn?: string, ldap?: boolean}} Provider
  */
 
 /**
@@ -19,7 +19,7 @@ const stateKey = 'oidc';
 
 /** @returns {Promise<Provider>} */
 export async function provider() {
-  const response = await fetch('../oidc', { cache: 'no-store' });
+  const response = await fetch('../oidc', { cache: 'no-store', signal: AbortSignal.timeout(idleTimeout) });
   return response.ok ? response.json() : {};
 }
 
@@ -110,6 +110,11 @@ async function assumeRole(p, token, name) {
   if (!response.ok) {
     throw await failure(response);
   }
-  const given = child(parse(await response.text()), 'AssumeRoleWithWebIdentityResult/Credentials');
+  return readCredentials(response, 'AssumeRoleWithWebIdentity');
+}
+
+/** Returns the credentials in an STS response. @param {Response} response @param {string} action */
+export async function readCredentials(response, action) {
+  const given = child(parse(await response.text()), action + 'Result/Credentials');
   return { accessKey: text(given, 'AccessKeyId'), secretKey: text(given, 'SecretAccessKey'), token: text(given, 'SessionToken'), expires: Date.parse(text(given, 'Expiration')) };
 }

@@ -115,7 +115,8 @@ export const invalidKeyCodes = ['InvalidAccessKeyId', 'InvalidClientTokenId', 'E
  */
 export function toError(status, body) {
   const error = readError(status, body);
-  if (invalidKeyCodes.includes(error.code)) {
+  // InvalidToken is not in the list, because a revoked share link returns it and must not be retried.
+  if (invalidKeyCodes.includes(error.code) || error.code === 'InvalidToken') {
     dispatchEvent(new Event('keygone')); // the session is no longer valid
   }
   return error;

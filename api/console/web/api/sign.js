@@ -24,7 +24,7 @@ const encoder = new TextEncoder();
 const services = ['s3', 'iam', 'sts'];
 const day = 24 * 60 * 60 * 1000;
 /** The maximum session lifetime, the same as in the AWS console. */
-const maxSessionLifetime = 12 * 60 * 60 * 1000;
+export const maxSessionLifetime = 12 * 60 * 60 * 1000;
 
 /** SHA-256 of an empty body. */
 export const emptyHash = 'e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855';

@@ -294,6 +294,19 @@ export const texts = {
   'All existing access keys of this user gain these permissions.': 'Alle vorhandenen Zugriffsschlüssel dieses Benutzers erhalten diese Berechtigungen.',
   'All members and their existing access keys gain these permissions.': 'Alle Mitglieder und ihre vorhandenen Zugriffsschlüssel erhalten diese Berechtigungen.',
 
+  // LDAP
+  'User name': 'Benutzername', Password: 'Passwort', 'Use an access key': 'Zugriffsschlüssel verwenden', 'Use a user name and password': 'Benutzername und Passwort verwenden',
+  'The password is checked by your organization\'s directory. The console does not store it.': 'Das Verzeichnis der Organisation prüft das Passwort. Die Konsole speichert es nicht.',
+  'The user name or password is incorrect, or the account is disabled.': 'Der Benutzername oder das Passwort ist falsch, oder das Konto ist deaktiviert.',
+  'No policy is attached to {1} or to any of its groups. Ask an administrator for access.': 'Weder {1} noch eine der zugehörigen Gruppen hat eine Richtlinie. Die Administration kann den Zugriff erteilen.',
+  'Too many sign-ins have failed for this user name or from this address. Try again in a few minutes.': 'Zu viele Anmeldungen mit diesem Benutzernamen oder von dieser Adresse sind fehlgeschlagen. Bitte in einigen Minuten erneut versuchen.',
+  'The LDAP directory is unavailable. Try again later, or sign in with an access key.': 'Das LDAP-Verzeichnis ist nicht verfügbar. Bitte später erneut versuchen oder mit einem Zugriffsschlüssel anmelden.',
+  'Your session is no longer valid.': 'Die Anmeldung gilt nicht mehr.', 'Inactive: {1}': 'Inaktiv: {1}', 'User inactive': 'Benutzer inaktiv', 'None known': 'Keine bekannt', 'see whether this user is active': 'zu sehen, ob dieser Benutzer aktiv ist',
+  'the account is disabled': 'das Konto ist deaktiviert', 'the account has expired': 'das Konto ist abgelaufen', 'the directory has no such user': 'der Benutzer fehlt im Verzeichnis',
+  'The user cannot sign in, and the user\'s sessions and access keys do not work.': 'Der Benutzer kann sich nicht anmelden. Seine Sitzungen und Zugriffsschlüssel funktionieren nicht.',
+  'Memberships are managed in the LDAP directory. This page lists only the users and groups that have signed in or received a policy.': 'Mitgliedschaften werden im LDAP-Verzeichnis verwaltet. Diese Seite zeigt nur Benutzer und Gruppen, die sich angemeldet oder eine Richtlinie erhalten haben.',
+  'The user stays in the directory, and can sign in again if one of the user\'s groups has a policy.': 'Der Benutzer bleibt im Verzeichnis und kann sich wieder anmelden, wenn eine seiner Gruppen eine Richtlinie hat.',
+
   // Access keys
   'Access keys': 'Zugriffsschlüssel', 'My access keys': 'Meine Zugriffsschlüssel', 'Create access key': 'Zugriffsschlüssel erstellen', 'New access key': 'Neuer Zugriffsschlüssel', 'manage these access keys': 'diese Zugriffsschlüssel zu verwalten',
   'Applications authenticate with an access key and its secret key. Create one for each application, and delete unused keys.': 'Programme melden sich mit einem Zugriffsschlüssel und seinem geheimen Schlüssel an. Am besten hat jedes Programm einen eigenen, und unbenutzte werden gelöscht.',

@@ -3,6 +3,7 @@
 import { html, locale, t, useState } from '../language.js';
 import { callIAM, lastUse, listKeys, userParameters } from '../api/iam.js';
 import { useIAMPermissions } from '../api/iamactions.js';
+import { isDirectoryName } from '../api/ldap.js';
 import { text } from '../api/xml.js';
 import { Confirm, Dialog } from '../ui/dialog.js';
 import { formatTime } from '../ui/format.js';
@@ -28,10 +29,11 @@ export const MyKeys = ({ session }) => html`<${Head} title="My access keys" lead
   <${AccessKeys} session=${session} user="" />`;
 
 /**
- * Lists a user's access keys. An empty user means the signed-in user.
- * @param {{session: Session, user: string}} props
+ * Lists a user's access keys. An empty user means the signed-in user. suspended is set if the user
+ * is inactive in the directory.
+ * @param {{session: Session, user: string, suspended?: boolean}} props
  */
-export function AccessKeys({ session, user }) {
+export function AccessKeys({ session, user, suspended = false }) {
   const { data, error, reload } = useLoad(() => load(session, user), [session, user]);
   const may = useIAMPermissions(session, ['CreateAccessKey', 'UpdateAccessKey', 'DeleteAccessKey'], user ? 'user/' + user : session.arn);
   const [creating, setCreating] = useState(false);
@@ -55,20 +57,20 @@ export function AccessKeys({ session, user }) {
   return html`<section class="card flush"><div class="bar top"><h2>Access keys</h2>${!error && may('CreateAccessKey') && html`<${Button} kind="plain" icon="plus" onClick=${() => setCreating(true)}>Create access key</${Button}>`}</div>
     ${Boolean(error ?? failed) && html`<div class="inset"><${Failure} error=${error ?? failed} what="manage these access keys" /></div>`}
     ${data && data.length > 0 && html`<table class="tall"><thead><tr><th>Access key</th><th>State</th><th class="wide">Last used</th><th class="wide">Expiration</th><th class="wide">Created</th><th class="tools"><span class="hidden">Actions</span></th></tr></thead>
-      <tbody>${data.map((key) => html`<${Row} key=${key.id} of=${key} own=${key.id === session.accessKey} may=${may} turn=${turn} remove=${setDeleting} />`)}</tbody></table>`}
-    ${!data?.length && !error && html`<p class="inset muted" aria-busy=${!data}>${data ? t`No access keys. ${user ? t`The user cannot sign in without one.` : ''}` : '…'}</p>`}
+      <tbody>${data.map((key) => html`<${Row} key=${key.id} of=${key} own=${key.id === session.accessKey} suspended=${suspended} may=${may} turn=${turn} remove=${setDeleting} />`)}</tbody></table>`}
+    ${!data?.length && !error && html`<p class="inset muted" aria-busy=${!data}>${data ? t`No access keys. ${user && !isDirectoryName(user) ? t`The user cannot sign in without one.` : ''}` : '…'}</p>`}
     ${creating && html`<${Create} create=${create} close=${() => setCreating(false)} />`}${made && html`<${NewKeyDialog} ...${made} close=${() => setMade(null)} />`}
     ${deleting && html`<${Confirm} title=${t`Delete ${deleting}?`} action="Delete" close=${() => setDeleting('')} submit=${() => call('DeleteAccessKey', { AccessKeyId: deleting })}>
       <p>${deleting === session.accessKey ? t`You are signed in with this key. You will need to sign in with a different key to keep using the console.` : t`Applications that use this key will stop working. To check the impact first, disable the key instead.`}</p></${Confirm}>`}</section>`;
 }
 
-/** @param {{of: Key, own: boolean, may: (action: string) => boolean, turn: (key: Key) => void, remove: (id: string) => void}} props */
-function Row({ of: key, own, may, turn, remove }) {
+/** @param {{of: Key, own: boolean, suspended: boolean, may: (action: string) => boolean, turn: (key: Key) => void, remove: (id: string) => void}} props */
+function Row({ of: key, own, suspended, may, turn, remove }) {
   const { id, active, created, ends, used } = key;
   const over = Boolean(ends) && Date.parse(ends) < Date.now();
   const last = used === undefined ? '–' : used ? formatTime(used) : t`Never`;
   return html`<tr><td class="name"><code>${id}</code>${own && html` <${Badge}>This session</${Badge}>`}<span class="sub">${used ? t`Used ${last}` : used === '' ? t`Never used` : ''}${ends && t`, expires ${formatTime(ends)}`}</span></td>
-    <td><${Badge} kind=${over ? 'bad' : active ? 'good' : ''}>${over ? t`Expired` : active ? t`Active` : t`Disabled`}</${Badge}></td>
+    <td><${Badge} kind=${over ? 'bad' : !active ? '' : suspended ? 'warn' : 'good'}>${over ? t`Expired` : !active ? t`Disabled` : suspended ? t`User inactive` : t`Active`}</${Badge}></td>
     <td class="wide muted">${last}</td><td class="wide muted">${ends ? date(ends) : t`Never`}</td><td class="wide muted">${date(created)}</td>
     <td class="tools">${may('UpdateAccessKey') && html`<${Button} kind="plain" onClick=${() => turn(key)}>${active ? t`Disable` : t`Enable`}<span class="hidden"> ${id}</span></${Button}>`}
       ${may('DeleteAccessKey') && html`<${Button} kind="plain" icon="trash" label=${t`Delete ${id}`} onClick=${() => remove(id)} />`}</td></tr>`;

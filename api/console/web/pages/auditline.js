@@ -15,7 +15,7 @@ const document = (value) => (value === undefined ? '' : html`<pre class="code">$
 const facts = (l) => [
   [t`Time`, new Date(l.time).toLocaleString(locale, { dateStyle: 'full', timeStyle: 'long' })],
   [t`User`, l.user], [t`Access key`, l.user && l.accessKey], [t`Unverified access key`, l.claimedAccessKey || !l.user && l.accessKey],
-  [t`Parent keys`, l.parentKeys?.join(', ')], [t`Signed in as`, l.subject && `${l.subject} (${l.issuer})`], [t`New access key`, l.newAccessKey],
+  [t`Parent keys`, l.parentKeys?.join(', ')], [t`Signed in as`, l.subject && `${l.subject} (${l.issuer ?? 'LDAP'})`], [t`New access key`, l.newAccessKey],
   [t`Address`, l.remotehost], [t`User agent`, l.userAgent],
   [t`Operation`, l.api?.name], [t`Bucket`, l.api?.bucket], [t`Object`, l.api?.object], [t`Version`, l.api?.versionId && `${l.api.versionId}${l.api.deleteMarker ? t` (delete marker)` : ''}${l.api.removed ? t`, removed` : ''}`],
   [t`Objects`, l.api?.objects?.length && html`<ul class="items">${l.api.objects.map((o) => html`<li><bdi>${o.objectName}</bdi>${o.error && html`<span class="wrong">${o.error}</span>`}</li>`)}</ul>`],

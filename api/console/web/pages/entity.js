@@ -4,13 +4,15 @@ import { html, t, useState } from '../language.js';
 import { listCustomInline } from '../api/grants.js';
 import { callIAM, deleteEntity, listAttached, listGroups, listGroupsOf, listMembers, listPolicies, listUsers } from '../api/iam.js';
 import { useIAMPermissions } from '../api/iamactions.js';
+import { inactiveReason, isDirectoryName } from '../api/ldap.js';
 import { permissions } from '../api/permissions.js';
+import { child } from '../api/xml.js';
 import { link, open } from '../route.js';
 import { useStore } from '../store.js';
 import { Confirm, Dialog } from '../ui/dialog.js';
 import { Icon } from '../ui/icons.js';
 import { useLoad } from '../ui/load.js';
-import { Badge, Button, Crumbs, Failure, Field, Head } from '../ui/components.js';
+import { Badge, Button, Crumbs, Failure, Field, Head, Note } from '../ui/components.js';
 import { AccessKeys } from './accesskeys.js';
 import { Administration, isAdministrative } from './administration.js';
 import { Grants } from './grants.js';
@@ -34,6 +36,8 @@ function Entity({ session, kind, name }) {
   const root = useStore(permissions)?.root;
   const may = useIAMPermissions(session, [`Delete${kind}`, `Put${kind}Policy`, `Attach${kind}Policy`, `Detach${kind}Policy`], `${kind.toLowerCase()}/${name}`);
   const mayGroups = useIAMPermissions(session, ['AddUserToGroup', 'RemoveUserFromGroup'], user ? 'group/*' : 'group/' + name);
+  const inDirectory = isDirectoryName(name);
+  const { data: inactive, error } = useLoad(async () => (user && inDirectory ? inactiveReason(child(await callIAM(session, 'GetUser', who), 'User')) : ''), [session, name]);
   const changed = () => setChanges(changes + 1);
   const policies = {
     mayAdd: may(`Attach${kind}Policy`), mayRemove: (/** @type {string} */ arn) => may(`Detach${kind}Policy`) && !isAdministrative(arn),
@@ -45,10 +49,10 @@ function Entity({ session, kind, name }) {
     remove: (/** @type {string} */ arn) => callIAM(session, `Detach${kind}Policy`, { ...who, PolicyArn: arn }),
   };
   const fellows = {
-    mayAdd: mayGroups('AddUserToGroup'), mayRemove: () => mayGroups('RemoveUserFromGroup'),
-    title: user ? t`Groups` : t`Members`, one: user ? t`Group` : t`User`, more: user ? t`Add group` : t`Add user`, none: user ? t`Not in any group` : t`No members`,
+    mayAdd: !inDirectory && mayGroups('AddUserToGroup'), mayRemove: () => !inDirectory && mayGroups('RemoveUserFromGroup'),
+    title: user ? t`Groups` : t`Members`, one: user ? t`Group` : t`User`, more: user ? t`Add group` : t`Add user`, none: inDirectory ? t`None known` : user ? t`Not in any group` : t`No members`,
     load: async () => (user ? await listGroupsOf(session, name) : await listMembers(session, name)).map((e) => ({ text: e.name, value: e.name, href: link(user ? 'group' : 'user', e.name) })),
-    all: async () => (user ? await listGroups(session) : await listUsers(session)).map((e) => ({ text: e.name, value: e.name })),
+    all: async () => (user ? await listGroups(session) : await listUsers(session)).filter((e) => !isDirectoryName(e.name)).map((e) => ({ text: e.name, value: e.name })),
     add: (/** @type {string} */ other) => callIAM(session, 'AddUserToGroup', { ...who, [user ? 'GroupName' : 'UserName']: other }),
     remove: (/** @type {string} */ other) => callIAM(session, 'RemoveUserFromGroup', { ...who, [user ? 'GroupName' : 'UserName']: other }),
   };
@@ -56,14 +60,17 @@ function Entity({ session, kind, name }) {
     await deleteEntity(session, kind, name);
     open('users', list);
   };
-  return html`<${Head} title=${name} crumbs=${html`<${Crumbs} list=${[{ text: title, href: link('users', list) }]} />`}>
+  return html`<${Head} title=${name} lead=${inDirectory && t`Memberships are managed in the LDAP directory. This page lists only the users and groups that have signed in or received a policy.`} crumbs=${html`<${Crumbs} list=${[{ text: title, href: link('users', list) }]} />`}>
       ${may(`Delete${kind}`) && html`<${Button} kind="danger" icon="trash" onClick=${() => setDeleting(true)}>Delete</${Button}>`}</${Head}>
-    <div class="stack">${user && html`<${AccessKeys} session=${session} user=${name} />`}
+    <div class="stack"><${Failure} error=${error} what="see whether this user is active" />
+      ${inactive && html`<${Note} kind="warn"><b>Inactive: ${inactive}</b><p>The user cannot sign in, and the user's sessions and access keys do not work.</p></${Note}>`}
+      ${user && html`<${AccessKeys} session=${session} user=${name} suspended=${Boolean(inactive)} />`}
       <${Grants} session=${session} kind=${kind} name=${name} editable=${may(`Put${kind}Policy`)} changed=${changed} />
       <${Members} key=${name + 'policies' + changes} ...${policies} /><${Members} key=${name + 'others'} ...${fellows} />
       ${root && html`<${Administration} key=${name + 'administration' + changes} session=${session} kind=${kind} name=${name} changed=${changed} />`}</div>
     ${deleting && html`<${Confirm} title=${t`Delete ${name}?`} action="Delete" close=${() => setDeleting(false)} submit=${remove}>
-      <p>${user ? t`Applications that use this user's access keys will stop working. Objects that the user uploaded are kept.` : t`Its members lose the permissions that they have through this group.`}</p></${Confirm}>`}`;
+      <p>${user ? t`Applications that use this user's access keys will stop working. Objects that the user uploaded are kept.` : t`Its members lose the permissions that they have through this group.`}</p>
+      ${user && inDirectory && html`<p>The user stays in the directory, and can sign in again if one of the user's groups has a policy.</p>`}</${Confirm}>`}`;
 }
 
 /**

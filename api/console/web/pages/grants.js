@@ -3,6 +3,7 @@
 import { html, t, useState } from '../language.js';
 import { putGrant, setOwnKeys, hasOwnKeys, listGrants } from '../api/grants.js';
 import { callIAM } from '../api/iam.js';
+import { isDirectoryName } from '../api/ldap.js';
 import { listBuckets, listObjects } from '../api/s3.js';
 import { link } from '../route.js';
 import { Dialog } from '../ui/dialog.js';
@@ -25,7 +26,7 @@ export function Grants({ session, kind, name, editable, changed }) {
     <ul class="items">${data?.list.map((g) => html`<li key=${g.policy}><a href=${link('objects', g.bucket, ...(g.folder ? [g.folder] : []))}><bdi>${g.bucket}${g.folder && `/${g.folder}`}</bdi></a><${Badge} kind=${g.write ? 'warn' : ''}>${g.write ? t`Read and write` : t`Read`}</${Badge}>
       ${editable && html`<${Button} kind="plain" icon="close" label=${t`Revoke access to ${g.bucket}/${g.folder}`} onClick=${() => take(g.policy)} />`}</li>`)}</ul>
     ${!data?.list.length && !error && html`<p class="muted" aria-busy=${!data}>${data ? t`No access is granted here. Policies may still allow access.` : '…'}</p>`}
-    ${data && html`<div class="below"><${Check} label=${kind === 'User' ? t`Can create and delete their own access keys` : t`Members can create and delete their own access keys`} checked=${data.keys} disabled=${!editable} onChange=${(/** @type {any} */ e) => act(setOwnKeys(session, kind, name, e.target.checked))} /></div>`}
+    ${data && !isDirectoryName(name) && html`<div class="below"><${Check} label=${kind === 'User' ? t`Can create and delete their own access keys` : t`Members can create and delete their own access keys`} checked=${data.keys} disabled=${!editable} onChange=${(/** @type {any} */ e) => act(setOwnKeys(session, kind, name, e.target.checked))} /></div>`}
     ${giving && html`<${Give} session=${session} kind=${kind} name=${name} close=${() => setGiving(false)} done=${refresh} />`}</section>`;
 }
 

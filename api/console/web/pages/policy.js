@@ -24,9 +24,13 @@ const example = pretty(JSON.stringify({
   ],
 }));
 
-/** Parses the ID of an inline policy, which has the form KIND/OWNER/NAME. @param {string} id */
+/**
+ * Parses the ID of an inline policy, which has the form KIND/OWNER/NAME. The name of a directory
+ * user or group can contain slashes.
+ * @param {string} id
+ */
 function inlineName(id) {
-  const [, kind, owner, name] = id.match(/^(User|Group)\/([^/]+)\/(.+)$/) ?? [];
+  const [, kind, owner, name] = id.match(/^(User|Group)\/(ldap:.+|[^/]+)\/(.+)$/) ?? [];
   return kind && { kind, owner, name, who: { [kind + 'Name']: owner, PolicyName: name } };
 }
 

@@ -1,11 +1,12 @@
-// The sign-in page, for access keys and identity providers.
+// The sign-in page, for access keys, directory users and identity providers.
 
 import { html, t, useEffect, useRef, useState } from '../language.js';
+import { directoryCredentials, isDirectorySession } from '../api/ldap.js';
 import { startSignIn, finishSignIn, provider, takeAuthResponse } from '../api/oidc.js';
 import { nameOf, session, signIn, status } from '../session.js';
 import { useStore } from '../store.js';
 import { useLoad } from '../ui/load.js';
-import { Button, Failure, Field, Note } from '../ui/components.js';
+import { Button, Failure, Field, Loading, Note } from '../ui/components.js';
 
 /** The identity provider's response, if the user was just redirected back. */
 let answer = takeAuthResponse();
@@ -15,14 +16,22 @@ export function SignIn({ again = false }) {
   const { why } = useStore(status);
   const [error, setError] = useState(/** @type {unknown} */ (null));
   const [busy, setBusy] = useState(false);
+  const { data: identity, loading } = useLoad(provider, []);
+  const wasDirectory = again && isDirectorySession(session.get());
+  const hasDirectory = wasDirectory || Boolean(identity?.ldap);
+  const [prefersKey, setPrefersKey] = useState(again && !wasDirectory);
+  const withPassword = hasDirectory && !prefersKey;
+  /** @type {{current: HTMLFormElement | null}} */
+  const fields = useRef(null);
+  useEffect(() => { fields.current?.querySelector('input')?.focus(); }, [loading, withPassword]);
   /** @param {SubmitEvent} event */
   const submit = (event) => {
     event.preventDefault();
     const form = new FormData(/** @type {HTMLFormElement} */ (event.target));
     const value = (/** @type {string} */ name) => String(form.get(name) ?? '').trim();
-    attempt(() => signIn({ accessKey: value('access'), secretKey: value('secret'), token: value('token') }));
+    attempt(async () => signIn(withPassword ? await directoryCredentials(value('username'), String(form.get('password')))
+      : { accessKey: value('access'), secretKey: value('secret'), token: value('token') }));
   };
-  const { data: identity } = useLoad(provider, []);
   /** @param {() => Promise<unknown>} step */
   const attempt = async (step) => {
     setBusy(true);
@@ -36,22 +45,30 @@ export function SignIn({ again = false }) {
       attempt(async () => signIn(await finishSignIn(identity, taken)));
     }
   }, [identity]);
+  // Each method has a separate form, so that a secret key cannot remain in the password field.
   return html`<main class="signin"><div>
     <div class="brand"><img src="icon.svg" alt="" /><h1 tabindex="-1">Holdfast</h1></div>
     ${why && html`<div class="gap"><${Note} icon="lock"><b>${why}</b>${again && html`<p>Sign in again as ${nameOf(session.get()?.arn ?? '')} to resume your uploads and keep unsaved changes. They are discarded if a different user signs in.</p>`}</${Note}></div>`}
-    <div class="card">${isSecureContext ? html`<form class="form" onSubmit=${submit}>
-      <${Field} label="Access key" name="access" required autocomplete="username" autofocus />
-      <${Field} label="Secret key" name="secret" type="password" required autocomplete="current-password" />
-      <details><summary>Temporary credentials</summary>
-        <${Field} label="Session token" name="token" type="password" autocomplete="off" hint="For credentials from STS." />
-      </details>
+    <div class="card">${!isSecureContext ? html`<${Insecure} />` : loading ? html`<${Loading} />` : html`<form class="form" method="post" key=${withPassword} ref=${fields} onSubmit=${submit}>
+      <${withPassword ? PasswordFields : KeyFields} />
       <${Failure} error=${error} />
       <${Button} kind="primary" type="submit" disabled=${busy}>${busy ? t`Signing in…` : t`Sign in`}</${Button}>
-      ${identity?.issuer && html`<div class="or">or</div>${again ? html`<${Button} href=${location.pathname} target="_blank">Sign in with ${new URL(identity.issuer).hostname} in a new tab</${Button}>` : html`<${Button} onClick=${() => attempt(() => startSignIn(identity))} disabled=${busy}>Sign in with ${new URL(identity.issuer).hostname}</${Button}>`}`}
-    </form>` : html`<${Insecure} />`}</div>
-    <footer>The secret key never leaves this browser and is discarded after you sign in.</footer>
+      ${(hasDirectory || identity?.issuer) && html`<div class="or">or</div>`}
+      ${hasDirectory && html`<${Button} onClick=${() => { setPrefersKey(withPassword); setError(null); }} disabled=${busy}>${withPassword ? t`Use an access key` : t`Use a user name and password`}</${Button}>`}
+      ${identity?.issuer && (again ? html`<${Button} href=${location.pathname} target="_blank">Sign in with ${new URL(identity.issuer).hostname} in a new tab</${Button}>` : html`<${Button} onClick=${() => attempt(() => startSignIn(identity))} disabled=${busy}>Sign in with ${new URL(identity.issuer).hostname}</${Button}>`)}
+    </form>`}</div>
+    <footer>${!loading && (withPassword ? t`The password is checked by your organization's directory. The console does not store it.` : t`The secret key never leaves this browser and is discarded after you sign in.`)}</footer>
   </div></main>`;
 }
+
+const PasswordFields = () => html`<${Field} label="User name" name="username" required autocomplete="username" />
+  <${Field} label="Password" name="password" type="password" required autocomplete="current-password" />`;
+
+const KeyFields = () => html`<${Field} label="Access key" name="access" required autocomplete="username" />
+  <${Field} label="Secret key" name="secret" type="password" required autocomplete="current-password" />
+  <details><summary>Temporary credentials</summary>
+    <${Field} label="Session token" name="token" type="password" autocomplete="off" hint="For credentials from STS." />
+  </details>`;
 
 /**
  * Covers the page until the user signs in again. It is a modal dialog so that it appears above

@@ -51,7 +51,7 @@ function List({ rows, kind }) {
   const policies = kind.by === 'arn';
   return html`<div class="card flush"><table>
   <thead><tr><${SortHead} order=${order} by="name">Name</${SortHead}><${SortHead} order=${order} by=${policies ? 'attached' : 'created'} class=${policies ? '' : 'wide'}>${policies ? t`Used by` : t`Created`}</${SortHead}></tr></thead>
-  <tbody>${sorted(rows, order).map((r) => html`<tr key=${r.arn}><td class="name"><a href=${link(kind.page, r[kind.by])}><${Icon} name=${kind.icon} /><${Name} text=${r.name} />${r.arn.startsWith('arn:aws:iam::aws:') && html`<${Badge}>Built in</${Badge}>`}</a></td>
+  <tbody>${sorted(rows, order).map((r) => html`<tr key=${r.arn}><td class="name"><a href=${link(kind.page, r[kind.by])}><${Icon} name=${kind.icon} /><${Name} text=${r.name} />${r.arn.startsWith('arn:aws:iam::aws:') && html`<${Badge}>Built in</${Badge}>`}</a>${r.inactive && html`<p class="small muted">Inactive: ${r.inactive}</p>`}</td>
     <td class=${policies ? 'muted' : 'wide muted'}>${policies ? r.attached || '–' : formatTime(r.created)}</td></tr>`)}</tbody></table></div>
   <p class="small muted">${kind.count(rows.length)}</p>`;
 }
