@@ -46,39 +46,51 @@ func (a *exportedServiceAccount) isDirectoryAccount() bool {
 }
 
 // syncDirectory attaches the policies of directory users and groups. Members can sign in at any time, so
-// it attaches the policies with a Deny statement first, and the others only if that has succeeded.
+// it attaches the policies with a Deny statement first. If that fails, it attaches no further policies,
+// but keeps those of earlier imports.
 func (u *userImport) syncDirectory(ctx context.Context) error {
 	for _, denials := range []bool{true, false} {
 		for _, m := range u.from.directoryMappings() {
-			names := slices.DeleteFunc(m.policies, func(name string) bool { return u.from.hasDeny(name) != denials })
-			if len(names) == 0 {
+			m.policies = slices.DeleteFunc(m.policies, func(name string) bool { return u.from.hasDeny(name) != denials })
+			if len(m.policies) == 0 {
 				continue
 			}
-			e, err := u.directoryEntity(ctx, m.kind, m.dn)
-			// A group that this cluster cannot find may still have members at the source.
-			denialsAttached := !denials || m.kind == access.User
-			if e != nil && err == nil {
-				denialsAttached, err = u.attachPolicies(ctx, e, strings.Join(names, ","))
-			}
-			if err != nil {
+			if err := u.syncDirectoryMapping(ctx, m, denials); err != nil {
 				return err
 			}
-			if !denialsAttached && !u.lacksDirectory {
-				u.directoryUnrestricted = true
-				u.addBlocker("LDAP users have no imported permissions, because a policy of %s with a Deny statement was not attached: correct this, or detach it at the source", m.dn)
-			}
-		}
-		if u.directoryUnrestricted {
-			break
 		}
 	}
 	return nil
 }
 
+func (u *userImport) syncDirectoryMapping(ctx context.Context, m directoryMapping, denials bool) error {
+	// A user who is missing now may appear later, and must then be subject to the Deny statements.
+	e, err := u.directoryEntity(ctx, m.kind, m.dn, denials && m.kind == access.User)
+	if err != nil || u.lacksDirectory {
+		return err
+	}
+	denialsAttached := !denials // a group that this cluster cannot find may still have members at the source
+	switch {
+	case e == nil:
+	case !denials && len(u.missingDenials) > 0:
+		for arn := range u.policyARNs(strings.Join(m.policies, ",")) {
+			u.wanted[attachmentRef(e, arn)] = true
+		}
+	default:
+		denialsAttached, err = u.attachPolicies(ctx, e, strings.Join(m.policies, ","))
+	}
+	if !denialsAttached && err == nil {
+		u.missingDenials[access.DirectoryName(m.dn)] = true
+		u.addBlocker("LDAP users get no new permissions, because a policy of %s with a Deny statement was not attached: correct this, or detach it at the source", m.dn)
+	}
+	return err
+}
+
 // directoryEntity returns the record of a directory user or group, and creates it if necessary. It
 // returns nil if the entity is not imported. If the directory fails, it returns an error, so that the
-// import removes nothing.
-func (u *userImport) directoryEntity(ctx context.Context, k access.Kind, dn string) (e *access.Entity, err error) {
+// import removes nothing. If evenIfMissing is set, a user who is not in the directory gets an inactive
+// record.
+func (u *userImport) directoryEntity(ctx context.Context, k access.Kind, dn string, evenIfMissing bool) (e *access.Entity, err error) {
 	ref := entityRef(k, access.DirectoryName(dn))
 	if e, seen := u.directoryEntities[ref]; seen {
 		return e, nil
@@ -90,6 +102,8 @@ func (u *userImport) directoryEntity(ctx context.Context, k access.Kind, dn stri
 	}
 	e, err = u.to.LookUpDirectoryEntity(ctx, k, ref.Name)
 	switch rejected, _ := access.AsError(err); {
+	case access.IsNotFound(err) && evenIfMissing && existing == nil:
+		e = &access.Entity{Kind: k, Account: u.account, Name: ref.Name, LDAP: &ldap.User{DN: dn, Inactive: ldap.ErrNotFound.Error()}}
 	case access.IsNotFound(err):
 		u.addNote("the LDAP %s %s was not found in this cluster's directory", k, dn)
 		return existing, nil
@@ -128,7 +142,7 @@ func (u *userImport) syncDirectoryKeyOwners(ctx context.Context) error {
 		if !account.isDirectoryAccount() {
 			continue
 		}
-		e, err := u.directoryEntity(ctx, access.User, account.Parent)
+		e, err := u.directoryEntity(ctx, access.User, account.Parent, false)
 		if err != nil {
 			return err
 		}
@@ -143,10 +157,12 @@ func (u *userImport) syncDirectoryKeyOwners(ctx context.Context) error {
 // access more here than at the source.
 func (u *userImport) convertDirectoryAccount(key *sourceKey, account *exportedServiceAccount) {
 	key.DirectoryKey = access.DirectoryKey{Username: account.Claims.Username, NoAdmin: true}
-	key.Disabled = key.Disabled || u.directoryUnrestricted
+	key.Disabled = key.Disabled || u.missingDenials[key.user.Name] ||
+		slices.ContainsFunc(account.Groups, func(dn string) bool { return u.missingDenials[access.DirectoryName(dn)] })
 	user := key.user.LDAP
-	if user.Inactive != "" {
-		u.addNote("access key %s does not work while its user %s is inactive: %s", key.AccessKey, user.DN, user.Inactive)
+	if user.Inactive != "" { // the groups are unknown
+		key.Disabled = true
+		u.addNote("access key %s is inactive, like its user %s: %s", key.AccessKey, user.DN, user.Inactive)
 		return
 	}
 	if key.Username != "" && !user.HasName(key.Username) {

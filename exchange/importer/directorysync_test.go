@@ -75,16 +75,28 @@ func TestDirectoryKeysGainNoPermissions(t *testing.T) {
 		t.Errorf("second import: %+v, %v", again, err)
 	}
 
-	ann := "uid=ann," + ldaptest.People
-	d.SetMembers(team, ann, d.AddGroup("nested", "uid=carl,"+ldaptest.People))
+	ann, carl := "uid=ann,"+ldaptest.People, "uid=carl,"+ldaptest.People
+	d.SetMembers(team, ann, d.AddGroup("nested", carl))
 	u.wantRun("access key carl is inactive, because its user is in group "+team+" only in this cluster", "ann bob")
 	d.SetMembers(team, ann)
 
 	const outside = `"cn=denied,dc=elsewhere":{"policy":"deny"},`
 	u.edit("group_mappings.json", `{`, `{`+outside)
-	u.wantRun("no imported permissions", "")
+	u.edit("stsuser_mappings.json", `{`, `{"`+carl+`":{"policy":"read"},`)
+	u.wantRun("no new permissions", "ann bob")
+	u.edit("svcaccts.json", `"groups":["`, `"groups":["cn=denied,dc=elsewhere","`)
+	u.wantRun("no new permissions", "bob")
 	u.edit("group_mappings.json", outside, ``)
-	u.wantRun("", "ann bob")
+	u.wantRun("", "ann bob carl")
+	d.Disable(carl)
+	u.wantRun("access key carl is inactive, like its user", "ann bob")
+
+	u.edit("stsuser_mappings.json", `{`, `{"uid=later,`+ldaptest.People+`":{"policy":"deny"},`)
+	u.run()
+	d.SetMembers(team, ann, d.AddUser("later"))
+	if check, err := u.to.Access.CheckDirectoryUser(t.Context(), "later"); err != nil || len(check.Policies) != 2 {
+		t.Errorf("a user who appeared after the import: %+v, %v", check, err)
+	}
 
 	u.edit("group_mappings.json", `"read"`, `""`)
 	u.wantRun("", "bob")

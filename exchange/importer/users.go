@@ -172,9 +172,9 @@ type userImport struct {
 	// this cluster. Their access keys are disabled.
 	unrestricted map[string]bool
 
-	directoryEntities     map[entryRef]*access.Entity // results of directoryEntity
-	lacksDirectory        bool                        // this cluster cannot have directory users
-	directoryUnrestricted bool                        // a directory user or group lacks a Deny statement that it has at the source
+	directoryEntities map[entryRef]*access.Entity // results of directoryEntity
+	lacksDirectory    bool                        // this cluster cannot have directory users
+	missingDenials    map[string]bool             // the directory users and groups that lack a Deny statement of the source
 
 	out         *ImportedUsers
 	firstChange string
@@ -199,7 +199,7 @@ func (i *Importer) newUserImport(ctx context.Context, from *remote, export *mini
 		to: i.cfg.Users, account: i.cfg.Users.FirstAccount().ID, root: root, from: export,
 		switched: j != nil && j.isPastFinalPass(), ledger: l, wanted: map[entryRef]bool{}, created: map[string]bool{},
 		users: map[string]*access.Entity{}, policies: map[string]string{}, unrestricted: map[string]bool{},
-		directoryEntities: map[entryRef]*access.Entity{}, out: &ImportedUsers{Notes: []string{}},
+		missingDenials: map[string]bool{}, directoryEntities: map[entryRef]*access.Entity{}, out: &ImportedUsers{Notes: []string{}},
 	}, nil
 }
 

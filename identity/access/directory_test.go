@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/identity/ldap"
 	"holdfast/identity/policy"
 	"holdfast/internal/release"
 	"holdfast/internal/testsupport/ldaptest"
@@ -121,13 +122,75 @@ func TestCredentialsFollowTheDirectory(t *testing.T) {
 func TestReusedDNDoesNotReviveCredentials(t *testing.T) {
 	f := newDirectoryFixture(t)
 	key, state := f.credentials()
+	rule := lookupIdentity(t, f.store, key).Reference()
 	f.Delete(f.ann)
 	f.AddUser("ann")
 	if f.wait(time.Minute); state() != "invalid" || must[*Key](t)(f.store.Key(t.Context(), key)).Active {
 		t.Errorf("the credentials of the former user are %s", state())
 	}
-	if _, state := f.credentials(); state() != "allowed" {
-		t.Errorf("the credentials of the new user are %s", state())
+	if _, state := f.credentials(); state() != "allowed" || !strings.Contains(f.problems(), key) {
+		t.Errorf("the credentials of the new user are %s, with problems %q", state(), f.problems())
+	}
+	newcomer := f.store.WithCaller(t.Context(), sessionIdentityOf(t, f.store, must[Session](t)(f.signIn("ann"))))
+	wantCode(t, f.store.SetKeyActive(newcomer, f.account, "ldap:ann", key, true), CodeAccessDenied)
+	check(t, f.store.DeleteKey(newcomer, f.account, "ldap:ann", key))
+	if f.store.resolveReference(f.store.state.Load().snapshot, &rule) != nil {
+		t.Error("a rule of the former user runs as the new user")
+	}
+}
+
+func TestRootRestoresKeysAfterTheDirectoryIsRebuilt(t *testing.T) {
+	f := newDirectoryFixture(t)
+	key, _ := f.credentials()
+	f.Delete(f.ann)
+	f.AddUser("ann")
+	f.wait(time.Minute)
+	check(t, f.store.SetKeyActive(AsRoot(t.Context()), f.account, "ldap:ann", key, true))
+	if lookupIdentity(t, f.store, key) == nil || f.problems() != "" {
+		t.Errorf("the key does not work, or there are problems: %s", f.problems())
+	}
+}
+
+func TestOneNodeWithAnEmptyDirectorySuspendsNobody(t *testing.T) {
+	f := newDirectoryFixture(t)
+	_, state := f.credentials()
+	wrong, cfg := f.newStore(t), f.Config()
+	cfg.UserBases = []string{"ou=typo," + ldaptest.Base}
+	wrong.cfg.Directory = must[*ldap.Directory](t)(ldap.New(cfg))
+	for minute := range 12 {
+		f.advanceClock(time.Minute)
+		check(t, wrong.refreshDirectoryIfDue(t.Context()), f.store.refreshDirectoryIfDue(t.Context()))
+		if state() != "allowed" {
+			t.Fatalf("minute %d: %s", minute, state())
+		}
+	}
+}
+
+func TestSecondaryNameDoesNotDisplaceUser(t *testing.T) {
+	f := newDirectoryFixture(t)
+	cfg, bob := f.Config(), "uid=bob,"+ldaptest.People
+	cfg.UserFilter = "(|(uid=%s)(mail=%s))"
+	f.store.cfg.Directory = must[*ldap.Directory](t)(ldap.New(cfg))
+	_, state := f.credentials()
+	f.Set(bob, "mail", "ann")
+	f.attach(User, bob, readWriteARN)
+	f.wait(time.Minute)
+	e := must[*Entity](t)(f.store.ResolveDirectoryEntity(t.Context(), f.account, User, "ldap:ann", true))
+	if state() != "allowed" || e.LDAP.DN != f.ann {
+		t.Errorf("ann is %s, and her name refers to %s", state(), e.LDAP.DN)
+	}
+}
+
+func TestMissingGroupWithPoliciesIsAProblem(t *testing.T) {
+	f := newDirectoryFixture(t)
+	f.credentials()
+	f.Delete(f.staff)
+	if f.wait(time.Minute); !strings.Contains(f.problems(), f.staff) {
+		t.Errorf("problems: %q", f.problems())
+	}
+	check(t, f.store.Detach(t.Context(), f.account, Group, DirectoryPrefix+f.staff, readWriteARN))
+	if f.wait(time.Minute); f.problems() != "" {
+		t.Errorf("after the policy was detached: %q", f.problems())
 	}
 }
 
@@ -268,6 +331,10 @@ func TestOnlyRootMakesDirectoryAdministrators(t *testing.T) {
 	_, _, err = s.CreateKey(helpdesk, f.account, "ldap:ann", nil, time.Time{})
 	wantCode(t, err, CodeAccessDenied)
 	wantCode(t, s.Detach(helpdesk, f.account, Group, DirectoryPrefix+f.staff, readWriteARN), CodeAccessDenied)
+	wantCode(t, s.SetKeyActive(s.WithCaller(t.Context(), plantedIdentity), f.account, "ldap:ann", own, false), CodeAccessDenied)
+	f.Disable(f.ann)
+	f.wait(time.Minute)
+	wantCode(t, s.SetKeyActive(helpdesk, f.account, "ldap:ann", own, false), CodeAccessDenied)
 }
 
 func TestImportKeepsDirectoryUsersBoundToTheDirectory(t *testing.T) {

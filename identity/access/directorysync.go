@@ -43,7 +43,9 @@ const (
 
 // directoryRefresh is the document that describes the last refresh.
 type directoryRefresh struct {
-	Started  time.Time `json:"started"`
+	Started time.Time `json:"started"`
+	// SawUsers is the start of the last refresh by a node whose directory was not empty.
+	SawUsers time.Time `json:"saw_users,omitzero"`
 	Finished time.Time `json:"finished,omitzero"`
 	Error    string    `json:"error,omitempty"`
 }
@@ -79,6 +81,12 @@ func (s *Store) DirectoryProblems() (problems []string) {
 	for _, server := range s.cfg.Directory.Status() {
 		if server.Err != nil {
 			problems = append(problems, fmt.Sprintf("it cannot use the LDAP server %s: %v", server.URL, server.Err))
+		}
+	}
+	if n := s.state.Load(); n != nil {
+		if keys := collectRecords(n.snapshot, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.Active && n.isOrphaned(k) }); len(keys) > 0 {
+			problems = append(problems, fmt.Sprintf("the LDAP entries of %d access keys were replaced, for example for %s of %s: delete each key, or enable it as root if the person is the same",
+				len(keys), keys[0].AccessKey, n.byID[keys[0].User].Name))
 		}
 	}
 	s.directory.mu.Lock()
@@ -123,10 +131,13 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) error {
 		return nil
 	}
 	err = s.updateDirectoryRefresh(ctx, func(r *directoryRefresh, now time.Time) error {
-		if !usable || now.Sub(r.Started).Abs() < directoryRefreshInterval {
+		// A node with a wrong setting or an empty replica must not suspend the users of the others.
+		if !usable || now.Sub(r.Started).Abs() < directoryRefreshInterval || empty && now.Sub(r.SawUsers).Abs() < emptyDirectoryGrace {
 			return errNotDue
 		}
-		r.Started = now
+		if r.Started = now; !empty {
+			r.SawUsers = now
+		}
 		return nil
 	})
 	if errors.Is(err, errNotDue) {
@@ -135,6 +146,9 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) error {
 		return err
 	}
 	failure := s.refreshDirectoryUsers(ctx, users, empty)
+	if failure == nil && !empty {
+		failure = s.checkDirectoryGroups(ctx, n)
+	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
@@ -144,6 +158,22 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) error {
 		}
 		return nil
 	})
+}
+
+// checkDirectoryGroups returns an error if a group with policies is not in the directory. The group may
+// have been renamed, and its members have then lost its Deny statements.
+func (s *Store) checkDirectoryGroups(ctx context.Context, snap *snapshot) error {
+	var dns []string
+	for _, g := range listInAccount(snap, tableGroups, s.root.Account.ID, func(g *Entity) bool { return g.LDAP != nil && len(snap.effectivePolicies(g)) > 0 }) {
+		dns = append(dns, g.LDAP.DN)
+	}
+	ctx, cancel := context.WithTimeout(ctx, directoryRefreshInterval)
+	defer cancel()
+	missing, err := s.cfg.Directory.MissingGroups(ctx, dns)
+	if err == nil && len(missing) > 0 {
+		err = fmt.Errorf("the directory lacks %d of the groups that have policies, for example %s: detach the policies, and attach them to the new DN if the group has moved", len(missing), missing[0])
+	}
+	return err
 }
 
 // updateDirectoryRefresh edits the document, and derives this node's problem from the result.

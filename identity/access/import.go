@@ -380,7 +380,7 @@ func (j *importJob) importKey(c *changeSet, x *exportedKey) (importOutcome, erro
 	}
 	d := keyDoc{Account: x.Account, User: user, Disabled: x.Off, Created: x.Created, Expires: x.Expires, Policy: x.Policy, KeyLabels: x.KeyLabels}
 	if owner := c.snap.byID[user]; owner != nil && owner.LDAP != nil {
-		d.DirectoryKey = DirectoryKey{Username: x.Username, NoAdmin: true}
+		d.DirectoryKey = DirectoryKey{Username: x.Username, UUID: x.UUID, NoAdmin: true}
 	}
 	old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
 	have, _ := old.value.(*Key)

@@ -44,7 +44,11 @@ func (s *Store) Keys(ctx context.Context, account, user string) ([]*Key, error) 
 	if err != nil {
 		return nil, err
 	}
-	return n.accessKeys(account, id), nil
+	keys := n.accessKeys(account, id)
+	for i, k := range keys {
+		keys[i] = n.withEffectiveStatus(k)
+	}
+	return keys, nil
 }
 
 // Key returns the access key with the given ID.
@@ -54,7 +58,7 @@ func (s *Store) Key(ctx context.Context, accessKey string) (*Key, error) {
 		return nil, err
 	}
 	if k, ok := n.tables[tableKeys].docs[accessKey].value.(*Key); ok {
-		return k, nil
+		return n.withEffectiveStatus(k), nil
 	}
 	return nil, errKeyNotFound(accessKey)
 }
@@ -192,11 +196,7 @@ func (s *Store) writeKey(ctx context.Context, account, user string, spec *KeySpe
 			return err
 		}
 		d.Account, d.User = account, id
-		if who, _ := ctx.Value(callerKey{}).(caller); who.signIn != nil && who.signIn.User == id {
-			d.Username = who.signIn.Name
-		} else if id != "" && c.snap.byID[id].LDAP != nil {
-			d.NoAdmin = g.NoAdmin || !who.root
-		}
+		d.DirectoryKey = newDirectoryKey(ctx, c.snap.byID[id], g.DirectoryKey)
 		if _, err := c.snap.findOwnedKey(account, user, g.AccessKey); replace && err == nil {
 			c.put(tableKeys, g.AccessKey, &d)
 			return nil
@@ -281,6 +281,12 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 		given := KeySpec{AccessKey: accessKey, SecretKey: cmp.Or(change.SecretKey, k.secret)}
 		if change.Active != nil {
 			d.Disabled, d.Paused = !*change.Active, false
+		}
+		if change.Active != nil && *change.Active && c.snap.isOrphaned(k) {
+			if who, _ := ctx.Value(callerKey{}).(caller); !who.root {
+				return newError(CodeAccessDenied, "The key belongs to an earlier directory entry with the same DN, so only root can enable it.")
+			}
+			d.UUID = c.snap.byID[k.User].LDAP.UUID
 		}
 		if change.Expires != nil {
 			d.Expires = *change.Expires

@@ -35,6 +35,9 @@ type caller struct {
 // access key. As an exception, administrators can manage their own access keys.
 func (s *Store) WithCaller(ctx context.Context, identity *Identity) context.Context {
 	who := caller{root: identity == s.root, userID: identity.ID}
+	if identity.key != nil && identity.key.NoAdmin { // another person may hold the key
+		who.userID = ""
+	}
 	if identity.IsDirectorySignIn() {
 		who.signIn = identity.directory
 	}

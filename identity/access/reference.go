@@ -19,13 +19,15 @@ type Reference struct {
 	// KeyHasPolicy reports whether the access key had its own policy. If so, the Reference is valid
 	// only while the key exists, because deleting the key also deletes its policy.
 	KeyHasPolicy bool `json:"key_has_policy,omitempty"`
+	// Directory is set if the credentials are derived from a directory user.
+	Directory *directorySession `json:"ldap,omitempty"`
 	// Session holds the claims of a session token, without the credentials.
 	Session *claims `json:"session,omitempty"`
 }
 
 // Reference returns a Reference to the identity.
 func (i *Identity) Reference() Reference {
-	ref := Reference{Account: i.Account.ID}
+	ref := Reference{Account: i.Account.ID, Directory: i.directory}
 	if i.key != nil {
 		ref.Key, ref.KeyHasPolicy = i.key.AccessKey, len(i.key.policies) > 0
 	}
@@ -43,7 +45,7 @@ func (i *Identity) Reference() Reference {
 // CheckAs calls check with the identity that ref refers to, and returns the result. The identity
 // has its current permissions. It is nil in these cases:
 //
-//   - The user or role was deleted.
+//   - The user or role was deleted, or the user is not active in its directory.
 //   - The access key had its own policy and was deleted.
 //   - The account was deleted or disabled.
 //
@@ -72,7 +74,7 @@ func (s *Store) resolveReference(snap *snapshot, ref *Reference) *Identity {
 	k, exists := snap.tables[tableKeys].docs[ref.Key].value.(*Key)
 	exists = exists && k.Account == ref.Account && k.User == user
 	switch {
-	case ref.KeyHasPolicy && !exists:
+	case ref.KeyHasPolicy && !exists, ref.Directory != nil && !snap.isDirectorySessionValid(ref.Directory):
 		return nil
 	case ref.Session != nil:
 		c := *ref.Session

@@ -189,7 +189,10 @@ func (s *snapshot) keyIdentity(k *Key) *Identity {
 	if i, ok := s.byKey.Load(k.AccessKey); ok {
 		return i.(*Identity)
 	}
-	i := s.newIdentity(k.Account, k.User, k.usage)
+	var i *Identity
+	if !s.isOrphaned(k) {
+		i = s.newIdentity(k.Account, k.User, k.usage)
+	}
 	if i != nil {
 		i.secretMAC, i.Session, i.Ends = k.secretMAC, k.policies, k.Expires
 		i.key = k

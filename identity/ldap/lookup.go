@@ -39,7 +39,7 @@ type User struct {
 	// Names lists the names with which the user can sign in, as the directory spells them. The first
 	// is the user's main name.
 	Names []string `json:"names,omitempty"`
-	// Groups lists the DNs of the user's groups in sorted order. It is empty for an inactive user.
+	// Groups lists the DNs of the user's groups in sorted order. It is not looked up for an inactive user.
 	Groups []string `json:"groups,omitempty"`
 	// Inactive is the reason why the user has no access, or "" if the user is active.
 	Inactive string `json:"inactive,omitempty"`
@@ -56,6 +56,11 @@ func (u *User) Spelling(name string) string {
 // HasName reports whether the user can sign in with name.
 func (u *User) HasName(name string) bool {
 	return name != "" && slices.ContainsFunc(u.Names, func(n string) bool { return Fold(n) == Fold(name) })
+}
+
+// HasMainName reports whether name is the user's main name.
+func (u *User) HasMainName(name string) bool {
+	return len(u.Names) > 0 && Fold(u.Names[0]) == Fold(name)
 }
 
 func isValidName(name string) bool {
@@ -119,6 +124,22 @@ func (d *Directory) LookUpGroup(ctx context.Context, dn string) (string, error) 
 	return normalize(entry.DN)
 }
 
+// MissingGroups returns the DNs for which LookUpGroup would return ErrNotFound.
+func (d *Directory) MissingGroups(ctx context.Context, dns []string) (missing []string, err error) {
+	err = d.withConn(ctx, func(c *conn) error {
+		missing = nil
+		for _, dn := range dns {
+			if entry, err := c.readEntry(dn); err != nil {
+				return err
+			} else if entry == nil || !isBelow(entry.DN, d.cfg.GroupBases) {
+				missing = append(missing, dn)
+			}
+		}
+		return nil
+	})
+	return missing, err
+}
+
 // lookUpUser returns the user with the given DN or name, or nil if there is none.
 func (c *conn) lookUpUser(user string) (*User, error) {
 	var entry *goldap.Entry
@@ -145,22 +166,30 @@ func (c *conn) userAttributes() []string {
 	return all
 }
 
-// findUser returns the only entry that matches the user filter for name. It returns nil if there is
-// no such entry, or more than one.
+// findUser returns the only entry that matches the user filter for name. Among several, it returns the
+// only one with that main name, so that a user who can edit a secondary name cannot lock out another.
+// Otherwise it returns nil.
 func (c *conn) findUser(name string) (*goldap.Entry, error) {
 	if !isValidName(name) {
 		return nil, nil
 	}
 	var found []*goldap.Entry
 	for _, base := range c.cfg.UserBases {
-		entries, err := c.search(base, goldap.ScopeWholeSubtree, expandFilter(c.cfg.UserFilter, name, ""), 2, c.userAttributes()...)
-		if err != nil && len(entries) < 2 && !hasResult(err, goldap.LDAPResultNoSuchObject) {
+		entries, err := c.search(base, goldap.ScopeWholeSubtree, expandFilter(c.cfg.UserFilter, name, ""), maxNames, c.userAttributes()...)
+		if err != nil && !hasResult(err, goldap.LDAPResultNoSuchObject) {
 			return nil, fmt.Errorf("cannot search for users below %q: %w", base, err)
 		}
 		found = append(found, entries...)
 	}
 	// One base can contain another.
-	if found = slices.CompactFunc(found, func(a, b *goldap.Entry) bool { return a.DN == b.DN }); len(found) != 1 {
+	slices.SortFunc(found, func(a, b *goldap.Entry) int { return strings.Compare(a.DN, b.DN) })
+	if found = slices.CompactFunc(found, func(a, b *goldap.Entry) bool { return a.DN == b.DN }); len(found) > 1 {
+		found = slices.DeleteFunc(found, func(e *goldap.Entry) bool {
+			u, err := c.parseUser(e)
+			return err != nil || !u.HasMainName(name)
+		})
+	}
+	if len(found) != 1 {
 		return nil, nil
 	}
 	return found[0], nil
@@ -194,7 +223,7 @@ func (c *conn) resolveUser(entry *goldap.Entry, foundAs string) (*User, error) {
 	if err != nil || u.Inactive != "" {
 		return u, err
 	}
-	if Fold(foundAs) != Fold(u.Names[0]) { // policies rely on the main name being unique
+	if !u.HasMainName(foundAs) { // policies rely on the main name being unique
 		match, err := c.findUser(u.Names[0])
 		if err != nil {
 			return nil, err

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/wait"
@@ -18,6 +19,8 @@ const (
 	maxPassword = 1024
 	// maxConcurrentSignIns limits the connections that unauthenticated clients can cause.
 	maxConcurrentSignIns = 8
+	// maxPendingSignIns also counts the waiting sign-ins, which hold memory that other requests need.
+	maxPendingSignIns = 200
 	// signInTimeout limits the duration of a sign-in, including the wait for a connection.
 	signInTimeout = 20 * time.Second
 	// failureDuration is the minimum duration of a failed sign-in. It hides whether the user exists.
@@ -30,6 +33,7 @@ var (
 	ErrRejected = errors.New("wrong user name or password")
 	// ErrThrottled means that too many sign-ins have failed for the name or from the address.
 	ErrThrottled = errors.New("too many failed sign-ins")
+	errBusy      = errors.New("too many sign-ins are waiting for the directory")
 )
 
 // Authenticate verifies a user's password and returns the user, who is active. address is the IP
@@ -43,10 +47,17 @@ func (d *Directory) Authenticate(ctx context.Context, address, name, password st
 	if password == "" || password[0] == 0 || len(password) > maxPassword || !isValidName(name) {
 		return nil, ErrRejected
 	}
+	if !d.signIns.allows(address, name, time.Now()) {
+		return nil, ErrThrottled
+	}
+	defer d.signIns.pending.Add(-1)
+	if d.signIns.pending.Add(1) > maxPendingSignIns {
+		return nil, errBusy
+	}
 	select {
 	case d.signIns.running <- struct{}{}:
 	case <-ctx.Done():
-		return nil, errors.New("too many sign-ins are waiting for the directory")
+		return nil, errBusy
 	}
 	start := time.Now()
 	u, err := d.authenticate(ctx, address, name, password)
@@ -58,7 +69,7 @@ func (d *Directory) Authenticate(ctx context.Context, address, name, password st
 }
 
 func (d *Directory) authenticate(ctx context.Context, address, name, password string) (u *User, err error) {
-	if !d.signIns.allows(address, name, time.Now()) {
+	if !d.signIns.allows(address, name, time.Now()) { // other attempts may have failed during the wait
 		return nil, ErrThrottled
 	}
 	// A client that disconnects must not abort the attempt, or its failure would not be counted.
@@ -104,6 +115,7 @@ func (c *conn) signIn(name, password string) (*User, error) {
 // signInLimiter limits the concurrency of sign-ins, and the rate of failures on this node.
 type signInLimiter struct {
 	running         chan struct{}
+	pending         atomic.Int64
 	failureDuration time.Duration
 
 	mu               sync.Mutex
