@@ -1,5 +1,6 @@
 // Display text for audit log entries.
 
+import { directoryUser } from '../api/ldap.js';
 import { t } from '../language.js';
 
 /** @typedef {{objectName: string, versionId?: string, deleteMarker?: boolean, removed?: boolean, error?: string}} Named */
@@ -58,7 +59,7 @@ export function actionName(l, object) {
 export function callerName(l) {
   const resource = (l.user ?? '').replace(/^arn:(?:[^:]*:){4}/, '');
   if (resource.startsWith('user/')) {
-    const name = resource.slice(resource.lastIndexOf('/') + 1);
+    const name = directoryUser(l.user ?? '') || resource.slice(resource.lastIndexOf('/') + 1);
     return /^(root|lifecycle|anonymous|anonym|holdfast)$/i.test(name) ? `user/${name}` : name;
   }
   if (resource || l.subject) {
