@@ -67,7 +67,8 @@
 //     fast after overwriting a file as after extending it. Segment sizes grow from 1 MiB to
 //     SegmentBytes, so a new log is small. With Config.Spares, removed segments are reused instead
 //     (recycle.go). The bytes after the last record are then not zero, but never form a valid
-//     record. With Config.Preallocate, the space is reserved instead of written.
+//     record. The space is reserved instead of written with Config.Preallocate, and in a log without
+//     spares whose batches are large (largeBatchBytes).
 //   - A payload is at most MaxPayload bytes. A batch is at most maxBatchBytes, unless it consists
 //     of a single record.
 package log

@@ -65,7 +65,7 @@ type Config struct {
 	// Spares is the number of removed full-size segments to keep for reuse. Reusing a segment
 	// avoids the cost of filling a new one with zeros. The default is 0.
 	Spares int
-	// Preallocate makes the log reserve the space for a new segment instead of filling it with
+	// Preallocate makes the log reserve the space for every new segment instead of filling it with
 	// zeros. This halves the number of bytes written, but an fdatasync must then also commit the
 	// file system's journal. The option is ignored if the file system cannot reserve space.
 	Preallocate bool

@@ -19,6 +19,15 @@ const zeroSyncBytes = 1 << 20
 // more CPU time. In measurements, writing and syncing 8 KiB cost 40% more after 1 MiB writes.
 const zeroWriteBytes = 64 << 10
 
+// largeBatchBytes is the mean batch size from which new segments are preallocated. Zeros double the
+// bytes written, to save a journal commit in each fdatasync. That pays off only for small batches.
+const largeBatchBytes = 64 << 10
+
+// batchStats counts the batches that were written since the last segment was prepared.
+type batchStats struct{ count, bytes int64 }
+
+func (s batchStats) areLarge() bool { return s.count > 0 && s.bytes/s.count >= largeBatchBytes }
+
 // preparedSegment is a segment that is ready for use, or the error from preparing it.
 type preparedSegment struct {
 	id   uint64
@@ -38,11 +47,14 @@ func (l *Log) nextSegmentSize(prevSize int64) int64 {
 // prepareSegment creates a segment in the background and sends the result to l.next. Only one
 // segment may be in preparation at a time.
 func (l *Log) prepareSegment(id uint64, size int64) {
+	// A segment that will be reused needs its zeros only once.
+	reserve := l.cfg.Preallocate || l.cfg.Spares == 0 && l.w.recent.areLarge()
+	l.w.recent = batchStats{}
 	go func() {
 		p := preparedSegment{id: id, size: size}
 		p.err = vfs.RetryOpen(func() (err error) { // safe to retry, because the segment holds no records yet
 			if p.file, err = l.files.reuseSpare(id, size); p.file == nil && err == nil {
-				p.file, err = l.createZeroedSegment(id, size)
+				p.file, err = l.createZeroedSegment(id, size, reserve)
 			}
 			return err
 		})
@@ -50,14 +62,16 @@ func (l *Log) prepareSegment(id uint64, size int64) {
 	}()
 }
 
-func (l *Log) createZeroedSegment(id uint64, size int64) (vfs.File, error) {
+// createZeroedSegment creates a segment that reads as zeros. If reserve is true, it writes no zeros
+// unless the file system cannot reserve space.
+func (l *Log) createZeroedSegment(id uint64, size int64, reserve bool) (vfs.File, error) {
 	path := l.files.path(id)
 	f, err := l.cfg.FS.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
 	if err != nil {
 		return nil, fmt.Errorf("log: create segment %d: %w", id, err)
 	}
 	err = errors.ErrUnsupported
-	if l.cfg.Preallocate {
+	if reserve {
 		err = preallocate(f, size)
 	}
 	if errors.Is(err, errors.ErrUnsupported) {

@@ -33,6 +33,7 @@ type writer struct {
 	preparing bool
 	marked    bool
 	failed    error
+	recent    batchStats
 
 	stage     []byte   // staging buffer for the headers and small parts of a batch
 	flushed   int      // number of bytes of the staging buffer already added to vec
@@ -84,6 +85,7 @@ func (l *Log) commit(batch []entry) []entry {
 		w.failed = l.fail(err)
 		return failEntries(batch, w.failed)
 	}
+	w.recent = batchStats{w.recent.count + 1, w.recent.bytes + b.end - w.pos}
 	w.pos, w.prevSum, w.needsHead, w.marked = b.end, b.prevSum, false, false
 	w.sealed = b.sealed
 	l.files.update(w.seg, w.pos, w.sealed)
