@@ -14,15 +14,15 @@ import (
 )
 
 const (
-	// gcPercent is the default for GOGC. It saves CPU time by letting the heap grow fivefold
-	// between collections. The memory cost is acceptable, because the live heap is small compared
-	// with the memory that requests allocate. In benchmarks with four processes, this setting sped
-	// up small writes more than any other.
-	gcPercent = 400
-	// defaultMemoryLimit is the initial soft heap limit, in bytes. Without it, gcPercent would let
-	// the heap grow fivefold during a burst of uploads. Allocations above the limit do not fail.
+	// heapHeadroom is the number of bytes by which the heap may grow between collections. Most of the
+	// live heap is memtables and buffers without pointers, so the cost of a collection hardly
+	// depends on its size. minGCPercent and maxGCPercent limit the resulting GOGC.
+	heapHeadroom               = 128 << 20
+	minGCPercent, maxGCPercent = 50, 400
+	// defaultMemoryLimit is the initial soft heap limit, in bytes. Without it, the heap could grow
+	// fivefold during a burst of uploads. Allocations above the limit do not fail.
 	defaultMemoryLimit = 512 << 20
-	// memoryLimitInterval is how often the default memory limit is recalculated.
+	// memoryLimitInterval is how often the default memory limit and GOGC are recalculated.
 	memoryLimitInterval = time.Second
 	// monitorSlack is the timer slack of the Go runtime's monitor thread (sysmon), in nanoseconds.
 	monitorSlack = 1_000_000
@@ -82,36 +82,47 @@ func timerSlackPath(thread int) string { return fmt.Sprintf("/proc/%d/timerslack
 // (Config.MemoryLimit) becomes the soft heap limit. If neither limit nor GOMEMLIMIT is set,
 // tuneMemory chooses a limit of at most maxHeap and adjusts it in the background until ctx is done.
 func tuneMemory(ctx context.Context, limit, maxHeap int64) {
-	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(gcPercent)
+	ownGOGC := os.Getenv("GOGC") == ""
+	if ownGOGC {
+		debug.SetGCPercent(maxGCPercent)
 	}
 	switch {
 	case limit > 0:
 		debug.SetMemoryLimit(limit)
 	case os.Getenv("GOMEMLIMIT") == "":
 		debug.SetMemoryLimit(min(defaultMemoryLimit, maxHeap))
-		go adjustMemoryLimit(ctx, maxHeap)
+		go adjustCollector(ctx, maxHeap, ownGOGC)
 	}
 }
 
-// adjustMemoryLimit keeps the default memory limit at least 50% above the size of the live heap,
-// but no higher than maxHeap. A fixed limit is too low when a node with many drives builds database
+// adjustCollector keeps the default memory limit at least 50% above the size of the live heap, but
+// no higher than maxHeap. A fixed limit is too low when a node with many drives builds database
 // tables for small writes. The garbage collector then runs continuously, which used a third of the
-// CPU in benchmarks.
-func adjustMemoryLimit(ctx context.Context, maxHeap int64) {
-	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	for set := min(defaultMemoryLimit, maxHeap); ; {
+// CPU in benchmarks. If setPercent is true, adjustCollector also keeps GOGC at gcPercent.
+func adjustCollector(ctx context.Context, maxHeap int64, setPercent bool) {
+	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	for limit, percent := min(defaultMemoryLimit, maxHeap), maxGCPercent; ; {
 		select {
 		case <-time.After(wait.NextTick(memoryLimitInterval)):
-			metrics.Read(live)
-			if want := min(heapMemoryLimit(live[0].Value.Uint64()), maxHeap); want != set {
-				set = want
-				debug.SetMemoryLimit(set)
-			}
 		case <-ctx.Done():
 			return
 		}
+		metrics.Read(samples)
+		live := samples[0].Value.Uint64()
+		if want := min(heapMemoryLimit(live), maxHeap); want != limit {
+			limit = want
+			debug.SetMemoryLimit(limit)
+		}
+		if want := gcPercent(live); setPercent && want != percent {
+			percent = want
+			debug.SetGCPercent(percent)
+		}
 	}
+}
+
+// gcPercent returns the GOGC that lets a live heap of the given size grow by heapHeadroom.
+func gcPercent(liveBytes uint64) int {
+	return int(min(max(100*heapHeadroom/max(liveBytes, 1), minGCPercent), maxGCPercent))
 }
 
 // heapMemoryLimit returns the soft memory limit for a live heap of the given size.

@@ -33,3 +33,11 @@ func TestThrottleMonitorThread(t *testing.T) {
 		t.Errorf("timer slack is %s, %v", slack, err)
 	}
 }
+
+func TestGCPercentKeepsHeadroom(t *testing.T) {
+	for live, want := range map[uint64]int{0: 400, 16 << 20: 400, 64 << 20: 200, 128 << 20: 100, 1 << 30: 50, ^uint64(0): 50} {
+		if got := gcPercent(live); got != want {
+			t.Errorf("%d bytes are in use: GOGC is %d, want %d", live, got, want)
+		}
+	}
+}
