@@ -17,7 +17,7 @@ import (
 // Timers wake an idle server hundreds of times per second. Most of them belong to Badger, which
 // uses two timers per drive to poll for compaction work every 50 ms. The wake-ups cost more than
 // the work itself. An idle server therefore increases its timer slack, so that Linux can coalesce
-// the wake-ups.
+// the wake-ups. This works only if the server runs as root or has CAP_SYS_NICE.
 //
 // A busy server must use the default slack. The Go scheduler sleeps for microseconds when threads
 // share work, and a large slack doubles the latency of a small PUT.

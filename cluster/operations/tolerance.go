@@ -17,7 +17,9 @@ import (
 // Read tolerance is the tolerance of the weakest data that exists. The groups count their data by
 // shape (see package fsm), and the drives that are down and the known damage are subtracted from
 // each shape in the worst way. While the counts are incomplete, shapes that are at least as weak as
-// the data take their place, and the result is a lower bound.
+// the data take their place, and the result is a lower bound. That bound is often negative while a
+// node is down, as in every step of an upgrade from 0.4.0. To avoid a false alarm, status then
+// reports 0, unless even well-spread data would be unreadable.
 
 // failureDomain is a kind of unit that can fail.
 type failureDomain int

@@ -23,4 +23,19 @@
 //
 // A hung drive delays only its own shards. It counts as offline until it recovers (see
 // shardmove.HungCalls).
+//
+// # Generations
+//
+// Each attempt to re-encode data reserves a generation. The number has 16 bits, so it wraps around
+// only after more than a year of failed attempts. The three spare bits of the shard index would
+// wrap around after eight.
+//
+// The reservation also prevents a race with the sweep, which cancels it before deleting the shards
+// of a reserved generation. An attempt that was paused for a long time therefore cannot switch the
+// record to shards that no longer exist. If the outcome of a SwapLayout command is unknown, the new
+// shards stay, and the sweep deletes them only if the command was not applied.
+//
+// After a forced recovery from a stale replica, a record may reference a generation that has been
+// deleted. The sweep therefore deletes the shards of other generations only if at least k shards of
+// the referenced generation exist.
 package rebalance

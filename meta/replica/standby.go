@@ -18,7 +18,8 @@ import (
 // Standbys. A standby is a permanent learner. It keeps a copy of its group on a slow disk, from
 // which the group can be recovered if all voters are lost (see promoteForcedStandby). No commit
 // waits for a standby, so a drive collects the entries of all its standbys and writes them with one
-// fdatasync per interval.
+// fdatasync per interval. If the leaders batched the entries instead, the drive would sync
+// separately for each group.
 
 const (
 	// standbyWriteTicks is the interval at which a drive writes the entries of its standbys. The

@@ -32,7 +32,8 @@ type upgradeOptions struct {
 }
 
 // upgradeMain implements the upgrade command. Under load, it upgrades half of the nodes, rolls them
-// back, and then upgrades all nodes.
+// back, and then upgrades all nodes. It checks that the old release is rejected after the upgrade
+// only if the new binary adds a protocol level, as the default build does.
 func upgradeMain(args []string) error {
 	o := upgradeOptions{clusterOptions: clusterOptions{drives: 1, gap: 40 * time.Millisecond, repairAfter: time.Minute, faultDuration: 0}}
 	fs := flag.NewFlagSet("upgrade", flag.ContinueOnError)

@@ -1,6 +1,10 @@
 // Package record encrypts a connection between two nodes with keys exported from its TLS handshake.
 // gRPC and rpc.Channel use the encrypted connection as an ordinary net.Conn.
 //
+// Unlike TLS, the format has no message for closing a connection. HTTP/2 marks the end of each
+// call explicitly, so the calls on a cut connection fail instead of returning truncated data. Keys
+// change every 2^22 records, about a sixth of the number that TLS 1.3 allows per key.
+//
 // # Format
 //
 // After the TLS handshake, both sides send records in the following format instead of TLS records:

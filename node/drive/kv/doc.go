@@ -40,7 +40,28 @@
 // If Badger's state in memory becomes unusable, for example after a failed compaction, all
 // transactions fail with DB.Err. Closing and opening the database restores it.
 //
+// # Workarounds
+//
+// docs/decisions/badger.md gives the reason for each workaround. Each can be removed when Badger:
+//
+//	verified reads              returns block errors to the caller
+//	verified table indexes      returns an error for a table with a corrupt index
+//	compaction guard            aborts a compaction after an error
+//	ballast and prefaulting     writes tables with system calls
+//	release of mapped pages     writes tables with system calls
+//	handling of failed flushes  returns these errors
+//	memtable log in memory      allows the log to be disabled or relocated
+//	compaction of a full drive  can compact a key range on request
+//
+// Ballast is needed because Badger creates a table with O_EXCL, and offers no hook before the first
+// write. Links to in-memory files cannot replace the memtable log, because Badger fails if its
+// first log exists, and moving on to the next log would fill a memtable at every start.
+//
 // # Limitations
 //
 // Reads of a newly flushed table are not verified until the next refresh.
+//
+// SIGBUS remains possible if the disk fails just as the kernel evicts a verified input of a
+// compaction, or writes back a table that is still being filled. The crash loses nothing and does
+// not repeat, because the next compaction verifies its inputs again.
 package kv
