@@ -40,7 +40,7 @@ func (s *server) condition(accessStore *access.Store) operations.Condition {
 	}
 	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), s.core.storage.snapshotProblems(), passwordProblems(s.cfg.Root))
 	for _, problem := range accessStore.DirectoryProblems() {
-		c.Problems.Add(health.LDAPFailing, health.Subject{}, "Check the directory and the --ldap-* flags with `holdfast admin ldap check USER`", "%s", problem)
+		c.Problems.Add(health.LDAPFailing, health.Subject{}, "To test a sign-in, run `holdfast admin ldap check USER`", "%s", problem)
 	}
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c

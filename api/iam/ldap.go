@@ -30,8 +30,10 @@ func (c *call) assumeRoleWithLDAPIdentity() (err error) {
 	}
 	address, _ := c.s.cfg.ClientInfo(c.r)
 	user, s, err := c.s.cfg.Store.NewDirectorySession(c.ctx, address, name, password, opts)
-	if user != nil {
-		e, account := auditing.EntryFromContext(c.ctx), c.s.cfg.Store.FirstAccount().ID
+	if e := auditing.EntryFromContext(c.ctx); user != nil && user.Inactive != "" {
+		e.Request = map[string]string{"LDAPUser": user.DN, "reason": user.Inactive}
+	} else if user != nil {
+		account := c.s.cfg.Store.FirstAccount().ID
 		e.Account, e.User = account, access.ARN(account, access.User.String(), "/", access.DirectoryName(user.DN))
 	}
 	if err == nil {

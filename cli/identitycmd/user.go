@@ -11,6 +11,7 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
+	"holdfast/identity/access"
 )
 
 // newIAMActionCmd returns a command that calls one IAM action. Each positional argument is sent as
@@ -74,8 +75,8 @@ until you attach a policy or add the user to a group. You can also manage users 
 through the IAM API on the S3 endpoint.`, `  holdfast admin user create ann
   holdfast admin key create ann
   holdfast admin policy attach AmazonS3ReadOnlyAccess --user ann`,
-		newIAMListCmd(cli, "list", "List the users", "Lists the users by name.", "user list",
-			"ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate"}),
+		newIAMListCmd(cli, "list", "List the users", "Lists the users by name. INACTIVE is the reason why a directory user has no access.", "user list",
+			"ListUsers", nil, []string{"NAME=UserName", "ARN=Arn", "CREATED=CreateDate", "INACTIVE=Inactive"}),
 		newIAMActionCmd(cli, "create NAME", "Create a user", "Creates a user with no access keys and no permissions.",
 			"user create ann", "CreateUser", "Created user %s with no access keys and no permissions.", "UserName"),
 		newUserShowCmd(cli), newUserDisableCmd(cli), newUserEnableCmd(cli),
@@ -125,6 +126,9 @@ var (
 // the IAM parameter that holds the name: "UserName" or "RoleName".
 func removeDependencies(ctx context.Context, s *session.Session, nameParam, name string, deps []iamDependency) error {
 	for _, dep := range deps {
+		if dep.removeAction == "RemoveUserFromGroup" && access.IsDirectoryName(name) {
+			continue // memberships in the directory do not block the deletion
+		}
 		members, _, err := s.Client.CallIAM(ctx, dep.listAction, url.Values{nameParam: {name}})
 		if err != nil {
 			return err

@@ -100,6 +100,23 @@ func TestLDAPUserSignsInAndManagesOwnKeys(t *testing.T) {
 	}
 }
 
+func TestDeletingLDAPUserEndsSessions(t *testing.T) {
+	_, _, r := startWithDirectory(t)
+	session, err := signInWithLDAP(t, r, "ann", ldaptest.Password("ann"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	runAdminOK(t, "key", "create", "ldap:ann")
+	runAdminOK(t, "policy", "attach", "readonly", "--user", "ldap:ann")
+	runAdminOK(t, "user", "delete", "ldap:ann", "--force")
+	if _, err := signInWithLDAP(t, r, "ann", ldaptest.Password("ann")); err != nil {
+		t.Fatal(err)
+	}
+	if code, text := r.SendRequest(t, session, "s3", "PUT", "/home/ann/x", ""); !strings.Contains(text, "InvalidToken") {
+		t.Errorf("the earlier session: %d %s", code, text)
+	}
+}
+
 func TestLDAPCheckAndStatusNameTheCause(t *testing.T) {
 	d, _, r := startWithDirectory(t)
 	d.Disable(d.AddUser("eve\u202e"))
@@ -110,6 +127,7 @@ func TestLDAPCheckAndStatusNameTheCause(t *testing.T) {
 		}
 	}
 	wantCheck("ann", 0, "groups      cn=All Staff,"+ldaptest.Groups+"\n            cn=team,"+ldaptest.Groups+"\npolicies    home, from group ldap:cn=all staff,")
+	wantCheck("ldap:ann", 0, "can sign in")
 	wantCheck("bob", 1, "No policy is attached")
 	wantCheck("eve\u202e", 1, "the account is disabled")
 	wantCheck("nobody", 1, "no unique user")
@@ -184,7 +202,7 @@ func TestLDAPPasswordsAreNeverRecorded(t *testing.T) {
 			t.Errorf("the %s is empty or has a password after %q", name, text[max(0, i-200):max(0, i)])
 		}
 	}
-	if !strings.Contains(records["audit"], "uid=ann,"+ldaptest.People) {
-		t.Error("the audit log does not name the user")
+	if dn := "uid=ann," + ldaptest.People; !strings.Contains(records["audit"], "user/ldap%3A"+dn) || !strings.Contains(records["audit"], `"LDAPUser":"`+dn) {
+		t.Error("the audit log does not name the user of a successful and a failed sign-in")
 	}
 }

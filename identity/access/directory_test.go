@@ -250,7 +250,7 @@ func TestEmptyDirectorySuspendsButKeepsKeys(t *testing.T) {
 		t.Errorf("at first: %s, with problems %q", state(), f.problems())
 	}
 	wantCode(t, errOf(f.signIn("ann")), CodeUnavailable)
-	if f.wait(maxDirectoryAge - emptyDirectoryGrace - time.Minute); state() != "invalid" || f.problems() == "" {
+	if f.wait(maxDirectoryAge - emptyDirectoryGrace - time.Minute); state() != "invalid" || !strings.Contains(f.problems(), "lost their access") {
 		t.Errorf("later: %s, with problems %q", state(), f.problems())
 	}
 	f.Set(ldaptest.People, "description")

@@ -43,7 +43,10 @@ func (s *Store) CheckDirectoryUser(ctx context.Context, user string) (*Directory
 		check.Error = "No server is usable."
 		return check, nil //nolint:nilerr // the check has succeeded
 	}
-	e, err := s.LookUpDirectoryEntity(ctx, User, DirectoryPrefix+user)
+	if !IsDirectoryName(user) {
+		user = DirectoryPrefix + user
+	}
+	e, err := s.LookUpDirectoryEntity(ctx, User, user)
 	if failure, ok := AsError(err); ok {
 		check.Error = failure.Message
 		return check, nil

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"holdfast/identity/ldap"
@@ -23,8 +24,8 @@ func (s *Store) requireDirectory() error {
 }
 
 // NewDirectorySession verifies a directory user's password and creates a session. It uses only the
-// Duration and Policy of opts. address is the client's IP address. The user is returned if the password
-// is correct, even with an error.
+// Duration and Policy of opts. address is the client's IP address. A user who was found is returned even
+// with an error, and is inactive unless the password was verified.
 func (s *Store) NewDirectorySession(ctx context.Context, address, name, password string, opts SessionOptions) (*ldap.User, Session, error) {
 	if err := s.requireDirectory(); err != nil {
 		return nil, Session{}, err
@@ -32,7 +33,7 @@ func (s *Store) NewDirectorySession(ctx context.Context, address, name, password
 	u, err := s.cfg.Directory.Authenticate(ctx, address, name, password)
 	switch {
 	case errors.Is(err, ldap.ErrRejected):
-		return nil, Session{}, newError(CodeAccessDenied, "The user name or password is wrong, or the account is disabled.")
+		return u, Session{}, newError(CodeAccessDenied, "The user name or password is wrong, or the account is disabled.")
 	case errors.Is(err, ldap.ErrThrottled):
 		return nil, Session{}, newError(CodeThrottling, "Too many sign-ins have failed for this user name or from this address. Try again in a few minutes.")
 	case err != nil: // the details are not for an anonymous client
@@ -113,10 +114,18 @@ func (s *Store) updateDirectoryUser(ctx context.Context, u *ldap.User) (*Entity,
 	if sameRecord(old.LDAP, e.LDAP) {
 		return old, nil
 	}
+	// The log is the only record of a change that comes from the directory.
+	s.cfg.Logger.Info("an LDAP user has changed in the directory", "user", e.Name, "inactive", e.LDAP.Inactive, "replaced", e.LDAP.UUID != old.LDAP.UUID,
+		"joined", difference(e.LDAP.Groups, old.LDAP.Groups), "left", difference(old.LDAP.Groups, e.LDAP.Groups))
 	return e, s.updateEntity(ctx, e.Account, User, e.Name, func(_ *snapshot, current *Entity) error {
 		current.LDAP = e.LDAP
 		return nil
 	})
+}
+
+// difference returns the elements of a that are not in b.
+func difference(a, b []string) []string {
+	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
 }
 
 // LookUpDirectoryEntity queries the directory for a user or group of the first account. name is

@@ -146,7 +146,9 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) error {
 		return err
 	}
 	failure := s.refreshDirectoryUsers(ctx, users, empty)
-	if failure == nil && !empty {
+	if failure == nil && empty {
+		failure = errors.New("all LDAP users have lost their access until the directory returns them again")
+	} else if failure == nil {
 		failure = s.checkDirectoryGroups(ctx, n)
 	}
 	if ctx.Err() != nil {
@@ -245,10 +247,7 @@ func (s *Store) refreshDirectoryBatch(ctx context.Context, users []*Entity, errs
 		if u == nil || DirectoryName(u.DN) != old.Name {
 			u = &ldap.User{DN: old.LDAP.DN, Names: old.LDAP.Names, Inactive: "the directory has no such user"}
 		}
-		saved, err := s.updateDirectoryUser(ctx, u)
-		if err == nil && saved.LDAP.Inactive != old.LDAP.Inactive {
-			s.cfg.Logger.Info("the access of an LDAP user has changed", "user", old.Name, "active", u.Inactive == "", "reason", u.Inactive)
-		} else if !IsNotFound(err) {
+		if _, err := s.updateDirectoryUser(ctx, u); !IsNotFound(err) { // root may have deleted the record
 			errs[i] = err
 		}
 	}

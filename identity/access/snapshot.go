@@ -1,11 +1,13 @@
 package access
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"sync"
 
+	"holdfast/identity/ldap"
 	"holdfast/identity/policy"
 	"holdfast/proto/metapb"
 )
@@ -106,6 +108,10 @@ func (s *snapshot) entity(account string, kind Kind, name string) (*Entity, erro
 	}
 	if e, ok := s.tables[traits[kind].table].docs[documentName(account, name)].value.(*Entity); ok {
 		return e, nil
+	}
+	if _, notDN := ldap.Key(name); notDN == nil && s.hasDirectory && kind != Role {
+		return nil, &Error{Code: CodeNoSuchEntity, Missing: kind.String(),
+			Message: fmt.Sprintf("The %s with name %s cannot be found. To name a directory entry, put %s before its DN.", kind, name, DirectoryPrefix)}
 	}
 	return nil, errNotFound(kind.String(), name)
 }

@@ -166,7 +166,7 @@ func (c *conn) start(ctx context.Context, s server) error {
 	if s.tls != nil && !s.startTLS {
 		secure := tls.Client(c.socket, s.tls)
 		if err := c.request(func() error { return secure.HandshakeContext(ctx) }); err != nil {
-			return fmt.Errorf("TLS failed (check the port, the host name and --ldap-ca): %w", err)
+			return tlsError("TLS failed (check the port, the host name and --ldap-ca)", err)
 		}
 		c.ldap = goldap.NewConn(secure, true)
 	} else {
@@ -177,9 +177,19 @@ func (c *conn) start(ctx context.Context, s server) error {
 		return nil
 	}
 	if err := c.request(func() error { return c.ldap.StartTLS(s.tls) }); err != nil {
-		return fmt.Errorf("StartTLS failed (check the port, the host name and --ldap-ca; plain LDAP requires --ldap-plaintext): %w", err)
+		return tlsError("StartTLS failed (check the port, the host name and --ldap-ca; plain LDAP requires --ldap-plaintext)", err)
 	}
 	return nil
+}
+
+var errTimeout = errors.New("no response")
+
+// tlsError adds advice on the settings to err, unless the server has not responded at all.
+func tlsError(advice string, err error) error {
+	if errors.Is(err, errTimeout) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", advice, err)
 }
 
 // request runs one request with a timeout. It uses a deadline on the socket, because the library's
@@ -191,7 +201,7 @@ func (c *conn) request(send func() error) error {
 	}
 	err := send()
 	if err != nil && time.Now().After(deadline) {
-		return fmt.Errorf("no response within %s", c.timeout)
+		return fmt.Errorf("%w within %s", errTimeout, c.timeout)
 	}
 	_ = c.socket.SetDeadline(time.Time{}) // if the socket is closed, the next request fails
 	if e, ok := errors.AsType[*goldap.Error](err); ok && e.ResultCode < goldap.ErrorNetwork {

@@ -38,7 +38,8 @@ var (
 
 // Authenticate verifies a user's password and returns the user, who is active. address is the IP
 // address of the client. Errors never contain the password, nor a name that is not a user's, because
-// it might be a misplaced password.
+// it might be a misplaced password. With ErrRejected, the result is the user whose password was wrong or
+// who is inactive, or nil.
 func (d *Directory) Authenticate(ctx context.Context, address, name, password string) (*User, error) {
 	ctx, cancel := context.WithTimeout(ctx, signInTimeout)
 	defer cancel()
@@ -85,24 +86,28 @@ func (d *Directory) authenticate(ctx context.Context, address, name, password st
 	}
 	if u == nil || u.Inactive != "" {
 		d.signIns.recordFailure(address, name, time.Now())
-		return nil, ErrRejected
+		return u, ErrRejected
 	}
 	return u, nil
 }
 
-// signIn returns the user with the given name and password, or nil.
+// signIn returns the user with the given name, or nil. The user is inactive if the password is wrong.
 func (c *conn) signIn(name, password string) (*User, error) {
 	entry, err := c.findUser(name)
 	if entry == nil {
 		return nil, err
 	}
-	// A server matches more spellings of a name than Fold does. Each would have its own rate limit.
-	if u, err := c.parseUser(entry); err != nil || u.Inactive != "" || !u.HasName(name) {
-		return nil, err
+	u, err := c.parseUser(entry)
+	if err != nil || u.Inactive != "" {
+		return u, err
+	}
+	if !u.HasName(name) { // a server matches more spellings than Fold does, and each would have its own rate limit
+		return nil, nil
 	}
 	err = c.request(func() error { return c.ldap.Bind(entry.DN, password) })
 	if _, rejected := errors.AsType[*resultError](err); rejected && !isServerFault(err) {
-		return nil, nil
+		u.Inactive = "the directory rejected the password"
+		return u, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("cannot verify a password: %w", err)
 	}
