@@ -12,12 +12,16 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/multimd5"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
 
 // dataWriter stores request bodies as shards or inline data. It never accesses the metadata.
-type dataWriter struct{ cfg *Config }
+type dataWriter struct {
+	cfg *Config
+	md5 multimd5.Pool
+}
 
 // bodySpec describes a request body and how to store it.
 type bodySpec struct {
@@ -69,11 +73,12 @@ func (stored storedPart) checkCommitDeadline() error {
 func (dw *dataWriter) storeBody(ctx context.Context, spec bodySpec) (storedPart, error) {
 	w := partWriter{
 		bodySpec: spec,
-		digests:  newDigests(spec.etagIsMD5 || spec.needMD5 || spec.contentMD5 != nil, spec.combine, spec.checksum),
+		digests:  dw.newDigests(spec.etagIsMD5 || spec.needMD5 || spec.contentMD5 != nil, spec.combine, spec.checksum),
 		src:      &exactReader{src: spec.body, remaining: spec.size},
 		part:     &metapb.Part{Number: spec.number, Size: uint64(spec.size), ModifiedMs: dw.cfg.Now().UnixMilli()},
 		length:   spec.size,
 	}
+	defer w.digests.release()
 	if spec.objectKey != nil {
 		w.length = seal.SealedLen(spec.size)
 	}

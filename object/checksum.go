@@ -1,7 +1,6 @@
 package object
 
 import (
-	"crypto/md5" //nolint:gosec // the ETag of S3 and Content-MD5 are MD5 by definition
 	"encoding/base64"
 	"encoding/binary"
 	"fmt"
@@ -13,21 +12,23 @@ import (
 
 	"holdfast/internal/buffer"
 	"holdfast/internal/kind"
+	"holdfast/internal/multimd5"
 	"holdfast/proto/metapb"
 )
 
 // digests computes the hashes of a plaintext body. These are the requested checksum and, if needed
 // for the ETag or for Content-MD5, the MD5. A nil *digests computes nothing.
 type digests struct {
-	md5 hash.Hash
-	sum hash.Hash
-	crc hash.Hash // see bodySpec.combine
+	md5        multimd5.Hash
+	releaseMD5 func()
+	sum        hash.Hash
+	crc        hash.Hash // see bodySpec.combine
 }
 
-func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
+func (dw *dataWriter) newDigests(withMD5, withCRC bool, c *Checksum) *digests {
 	d := &digests{}
 	if withMD5 {
-		d.md5 = md5.New() //nolint:gosec // see above
+		d.md5, d.releaseMD5 = dw.md5.New()
 	}
 	if c != nil {
 		d.sum = c.Algorithm.NewHash()
@@ -41,24 +42,23 @@ func newDigests(withMD5, withCRC bool, c *Checksum) *digests {
 	return d
 }
 
-// digestChunkSize is the number of bytes passed to each hash in turn. Unlike a whole block, a chunk
-// fits in the L1 cache, so only the first hash has to load it from memory.
-const digestChunkSize = 16 << 10
+// release must be called after the last write.
+func (d *digests) release() {
+	if d != nil && d.md5 != nil {
+		d.releaseMD5()
+	}
+}
 
 func (d *digests) write(b []byte) {
 	buffer.RaceRead(b)
-	for len(b) > 0 {
-		hot := b[:min(len(b), digestChunkSize)]
-		b = b[len(hot):]
-		if d.md5 != nil {
-			d.md5.Write(hot)
-		}
-		if d.sum != nil {
-			d.sum.Write(hot)
-		}
-		if d.crc != nil {
-			d.crc.Write(hot)
-		}
+	if d.md5 != nil {
+		d.md5.Write(b)
+	}
+	if d.sum != nil {
+		d.sum.Write(b)
+	}
+	if d.crc != nil {
+		d.crc.Write(b)
 	}
 }
 

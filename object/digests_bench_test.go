@@ -20,7 +20,7 @@ func BenchmarkDefaultChecksum(b *testing.B) {
 			block := make([]byte, row.block)
 			digest := func(ask *Checksum) float64 {
 				start := time.Now()
-				d := newDigests(true, false, ask)
+				d := new(dataWriter).newDigests(true, false, ask)
 				d.write(block)
 				if _, _, err := d.verify(nil, ask); err != nil {
 					b.Fatal(err)

@@ -26,7 +26,8 @@ func (e *Engine) PutWithTail(ctx context.Context, r PutRequest, readTail func() 
 		return PutResult{}, err
 	}
 	defer objectKey.Zero()
-	objectDigests := newDigests(hasMD5ETag(envelope) || r.ContentMD5 != nil, false, r.Checksum)
+	objectDigests := e.writer.newDigests(hasMD5ETag(envelope) || r.ContentMD5 != nil, false, r.Checksum)
+	defer objectDigests.release()
 	pieces, err := e.writer.storeBodyAndTail(ctx, bodySpec{group: t.group, body: r.Body, size: r.Size, objectKey: objectKey}, objectDigests, readTail)
 	var m *metapb.Manifest
 	var sum []byte
