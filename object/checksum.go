@@ -52,7 +52,7 @@ func (d *digests) release() {
 func (d *digests) write(b []byte) {
 	buffer.RaceRead(b)
 	if d.md5 != nil {
-		d.md5.Write(b)
+		_, _ = d.md5.Write(b) // a hash never fails
 	}
 	if d.sum != nil {
 		d.sum.Write(b)
