@@ -86,20 +86,22 @@ func tuneMemory(ctx context.Context, limit, maxHeap int64) {
 	if ownGOGC {
 		debug.SetGCPercent(maxGCPercent)
 	}
-	switch {
-	case limit > 0:
-		debug.SetMemoryLimit(limit)
-	case os.Getenv("GOMEMLIMIT") == "":
-		debug.SetMemoryLimit(min(defaultMemoryLimit, maxHeap))
-		go adjustCollector(ctx, maxHeap, ownGOGC)
+	ownLimit := limit <= 0 && os.Getenv("GOMEMLIMIT") == ""
+	if ownLimit {
+		limit = min(defaultMemoryLimit, maxHeap)
 	}
+	if limit > 0 {
+		debug.SetMemoryLimit(limit)
+	}
+	go adjustCollector(ctx, maxHeap, ownLimit, ownGOGC)
 }
 
 // adjustCollector keeps the default memory limit at least 50% above the size of the live heap, but
 // no higher than maxHeap. A fixed limit is too low when a node with many drives builds database
 // tables for small writes. The garbage collector then runs continuously, which used a third of the
-// CPU in benchmarks. If setPercent is true, adjustCollector also keeps GOGC at gcPercent.
-func adjustCollector(ctx context.Context, maxHeap int64, setPercent bool) {
+// CPU in benchmarks. adjustCollector also keeps GOGC at gcPercent. setLimit and setPercent select the
+// settings that it may change.
+func adjustCollector(ctx context.Context, maxHeap int64, setLimit, setPercent bool) {
 	samples := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	for limit, percent := min(defaultMemoryLimit, maxHeap), maxGCPercent; ; {
 		select {
@@ -109,7 +111,7 @@ func adjustCollector(ctx context.Context, maxHeap int64, setPercent bool) {
 		}
 		metrics.Read(samples)
 		live := samples[0].Value.Uint64()
-		if want := min(heapMemoryLimit(live), maxHeap); want != limit {
+		if want := min(heapMemoryLimit(live), maxHeap); setLimit && want != limit {
 			limit = want
 			debug.SetMemoryLimit(limit)
 		}

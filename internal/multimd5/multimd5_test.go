@@ -70,6 +70,14 @@ func TestLanesAreIndependent(t *testing.T) {
 
 // The test also fails if a worker outlives the streams, or if a stalled stream blocks the others.
 func TestConcurrentStreamsIgnoreStalledStreams(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(0))
+	for _, cores := range []int{2, 4, 16} { // the number of workers depends on it
+		runtime.GOMAXPROCS(cores)
+		testConcurrentStreams(t)
+	}
+}
+
+func testConcurrentStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var p Pool
 		var all sync.WaitGroup

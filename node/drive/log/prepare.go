@@ -74,7 +74,7 @@ func (l *Log) createZeroedSegment(id uint64, size int64, reserve bool) (vfs.File
 	if reserve {
 		err = preallocate(f, size)
 	}
-	if errors.Is(err, errors.ErrUnsupported) {
+	if err != nil && !vfs.IsFull(err) { // FUSE and seccomp filters reject fallocate with various errors
 		err = fillWithZeros(f, size)
 	}
 	if err == nil {

@@ -19,6 +19,7 @@ func TestSegmentsArePreallocatedOnlyForLargeBatches(t *testing.T) {
 		{name: "small batches", recordBytes: largeBatchBytes / 2, wantZeros: true},
 		{name: "reused segments", recordBytes: largeBatchBytes * 3 / 2, spares: 2, wantZeros: true},
 		{name: "no fallocate", recordBytes: largeBatchBytes * 3 / 2, allocateErr: errors.ErrUnsupported, wantZeros: true},
+		{name: "forbidden fallocate", recordBytes: largeBatchBytes * 3 / 2, allocateErr: syscall.EPERM, wantZeros: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			written := 0
