@@ -2,6 +2,7 @@ package main
 
 import (
 	"encoding/xml"
+	"io"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -56,5 +57,27 @@ func TestPublishedPagesHaveGeneratedPart(t *testing.T) {
 	}
 	if _, err := replaceGenerated("doc.go", ""); err == nil {
 		t.Error("a file without a generated part was accepted")
+	}
+}
+
+func TestIncompleteOrMixedResultsAreNotPublished(t *testing.T) {
+	t.Chdir(t.TempDir())
+	for want, change := range map[string]func(*record){
+		"ONLY=disks":         func(r *record) { r.Complete = false },
+		"different versions": func(r *record) { r.Holdfast = "1.2.4" },
+	} {
+		p := &publisher{results: t.TempDir()}
+		for _, s := range p.setups() {
+			r := testRecords()[0]
+			if r.Complete = true; s.name == "disks" {
+				change(&r)
+			}
+			if err := writeJSON(p.recordPath(s), io.Discard, r); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := p.writePages(io.Discard); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 }

@@ -251,6 +251,12 @@ func (p *publisher) writePages(out io.Writer) error {
 	if len(f.rows) == 0 {
 		return errors.New("no comparison with MinIO finished; the manual is unchanged")
 	}
+	if len(f.incomplete) > 0 && !p.smoke { // the missing rows could be the weakest ones
+		return fmt.Errorf("the manual is unchanged, because results are missing; run make benchmark with ONLY=%s", strings.Join(f.incomplete, ","))
+	}
+	if slices.ContainsFunc(records, func(r record) bool { return r.Holdfast != records[0].Holdfast || r.MinIO != records[0].MinIO }) && !p.smoke {
+		return errors.New("the manual is unchanged, because the results are from different versions; run make benchmark without ONLY")
+	}
 	readme, readmeErr := replaceGenerated(readmePath, f.headline())
 	page, pageErr := replaceGenerated(pagePath, f.table())
 	if err := errors.Join(readmeErr, pageErr); err != nil {
