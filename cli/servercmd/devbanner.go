@@ -101,7 +101,7 @@ boto3 (python3)
                     aws_access_key_id="{{.Access}}", aws_secret_access_key="{{.Secret}}")
 {{- end}}
   key = dict(SSECustomerAlgorithm="AES256", SSECustomerKey=base64.b64decode("{{.Key}}"))
-  s3.create_bucket(Bucket="demo")
+  if "demo" not in [b["Name"] for b in s3.list_buckets()["Buckets"]]: s3.create_bucket(Bucket="demo")
   s3.put_object(Bucket="demo", Key="hello-boto3", Body=b"hello\n", **key)
   print(s3.get_object(Bucket="demo", Key="hello-boto3", **key)["Body"].read())
 
