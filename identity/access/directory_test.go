@@ -8,8 +8,10 @@ import (
 
 	"holdfast/identity/ldap"
 	"holdfast/identity/policy"
+	"holdfast/internal/kind"
 	"holdfast/internal/release"
 	"holdfast/internal/testsupport/ldaptest"
+	"holdfast/proto/metapb"
 )
 
 const readWriteARN = "arn:aws:iam::aws:policy/AmazonS3FullAccess"
@@ -370,5 +372,20 @@ func TestTypedNamesReachSessionsAndKeys(t *testing.T) {
 		if i.Username != "Ann" || i.Tags["ldap:username"][0] != "Ann" {
 			t.Errorf("got %q and %q", i.Username, i.Tags["ldap:username"])
 		}
+	}
+}
+
+func TestUnwritableMetadataIsADirectoryProblem(t *testing.T) {
+	f := newDirectoryFixture(t)
+	_, state := f.credentials()
+	f.Disable(f.ann)
+	f.groups.FailCommands(func(*metapb.Command) error { return &kind.Error{Kind: kind.Full} })
+	f.advanceClock(time.Minute)
+	if err := f.store.refreshDirectoryIfDue(t.Context()); err == nil || !strings.Contains(f.problems(), "previous access") {
+		t.Errorf("got %v, with problems %q", err, f.problems())
+	}
+	f.groups.FailCommands(nil)
+	if f.wait(time.Minute); state() != "invalid" || f.problems() != "" {
+		t.Errorf("afterward: %s, with problems %q", state(), f.problems())
 	}
 }

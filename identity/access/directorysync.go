@@ -119,7 +119,14 @@ func (s *Store) probeDirectory(ctx context.Context) (usable, empty bool) {
 
 var errNotDue = errors.New("access: no refresh is due")
 
-func (s *Store) refreshDirectoryIfDue(ctx context.Context) error {
+// refreshDirectoryIfDue probes the directory, and runs a refresh if one is due. It returns an error
+// if the metadata cannot be read or written, and also records that error as a problem.
+func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
+	defer func() {
+		if err != nil {
+			s.setDirectoryProblem(&directoryRefresh{Error: "LDAP users keep their previous access, because the metadata cannot be updated: " + err.Error()})
+		}
+	}()
 	usable, empty := s.probeDirectory(ctx)
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
