@@ -194,6 +194,9 @@ func (s *Store) DeleteAccount(ctx context.Context, name string) error {
 			return newError(CodeDeleteConflict, "The account still has users, groups, roles or policies.")
 		}
 		for _, k := range c.snap.accessKeys(d.ID, "") {
+			if c.stopIfFull() {
+				return nil
+			}
 			c.deleteKey(k.AccessKey)
 		}
 		if d.Email != "" {

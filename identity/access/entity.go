@@ -343,6 +343,9 @@ func (s *Store) Delete(ctx context.Context, account string, k Kind, name string,
 		}
 		if k == User {
 			for _, key := range keys {
+				if c.stopIfFull() {
+					return nil
+				}
 				c.deleteKey(key.AccessKey)
 			}
 		}

@@ -333,6 +333,9 @@ func (s *Store) SetUserActive(ctx context.Context, account, user string, active 
 			if k.Active == active || active && !k.Paused && k.AccessKey != user {
 				continue
 			}
+			if c.stopIfFull() {
+				return nil
+			}
 			d := newKeyDoc(k)
 			d.Disabled, d.Paused = !active, !active
 			if d.Secret, err = s.secrets.Seal([]byte(k.secret), d.additionalData(k.AccessKey)); err != nil {

@@ -251,6 +251,18 @@ type changeSet struct {
 	snap    *snapshot
 	changes []*metapb.DocumentChange
 	err     error
+	partial bool // see stopIfFull
+}
+
+// maxBatchChanges is the size at which a change set is full. The system group accepts 100 changes
+// per command, and a few more can follow the last call of stopIfFull.
+const maxBatchChanges = 90
+
+// stopIfFull reports whether the change set is full. The build function must then return nil.
+// transact commits the changes so far, and calls the function again for the remaining ones.
+func (c *changeSet) stopIfFull() bool {
+	c.partial = len(c.changes) >= maxBatchChanges
+	return c.partial
 }
 
 // put adds a write to the change set. The commit fails if the document has changed since the
@@ -330,7 +342,9 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 		if err != nil {
 			s.state.Store(&timedSnapshot{n, time.Time{}})
 		}
-		return nil
+		if !e.partial {
+			return nil
+		}
 	}
 	return newError(CodeConcurrent, "The request was rejected because multiple requests to change this object were submitted simultaneously. Wait a few minutes and submit your request again.")
 }

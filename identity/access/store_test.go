@@ -540,3 +540,51 @@ func TestKeyUsageWritesAreThrottled(t *testing.T) {
 		t.Error("the usage record of a deleted key still exists")
 	}
 }
+
+func TestUserWithMaximumKeysCanBeDisabledAndDeleted(t *testing.T) {
+	b := newFixture(t)
+	s, ctx := b.newStore(t), t.Context()
+	account, first, err := s.CreateAccount(ctx, AccountSpec{Name: "team"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	a := account.ID
+	if err := s.DeleteKey(ctx, a, "", first.AccessKey); err != nil {
+		t.Fatal(err)
+	}
+	must[*Entity](t)(s.Create(ctx, Entity{Kind: User, Account: a, Name: "ann"}))
+	for i := range maxKeysWithImported {
+		for _, owner := range []string{"ann", ""} {
+			if err := s.PutKey(ctx, a, owner, KeySpec{AccessKey: fmt.Sprint("key", owner, i), SecretKey: "my-own-secret"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+	}
+	for _, step := range []struct {
+		name        string
+		do          func() error
+		valid, kept int
+	}{
+		{"disable", func() error { return s.SetUserActive(ctx, a, "ann", false) }, 1, 2},
+		{"enable", func() error { return s.SetUserActive(ctx, a, "ann", true) }, 2, 2},
+		{"delete the user", func() error { return s.Delete(ctx, a, User, "ann", true) }, 1, 1},
+		{"delete the account", func() error { return s.DeleteAccount(ctx, "team") }, 0, 0},
+	} {
+		if err := step.do(); err != nil {
+			t.Errorf("%s: %v", step.name, err)
+		}
+		other, valid := b.newStore(t), 0
+		keys := must[*snapshot](t)(other.freshSnapshot(ctx)).tables[tableKeys].names
+		for _, key := range keys {
+			if _, ok, _ := other.Lookup(ctx, key); ok {
+				valid++
+			}
+		}
+		if valid != step.valid*maxKeysWithImported || len(keys) != step.kept*maxKeysWithImported {
+			t.Errorf("%s: %d of %d keys are valid", step.name, valid, len(keys))
+		}
+	}
+	if _, exists := s.Account(a); exists {
+		t.Error("the account still exists")
+	}
+}
