@@ -1,9 +1,12 @@
 package ldap
 
 import (
+	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	goldap "github.com/go-ldap/ldap/v3"
@@ -130,4 +133,35 @@ func TestLimiterCountsAddressesAndRecovers(t *testing.T) {
 	if l.allows("192.0.2.2", "bob", now.Add(59*time.Second)) || !l.allows("192.0.2.2", "bob", now.Add(2*time.Minute)) {
 		t.Error("the name is not limited to one failure per minute")
 	}
+}
+
+func TestWaitingSignInsAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		d := &Directory{signIns: newSignInLimiter()}
+		for range maxConcurrentSignIns {
+			d.signIns.running <- struct{}{}
+		}
+		waitTime := func() time.Duration {
+			start := time.Now()
+			if _, err := d.Authenticate(t.Context(), "192.0.2.1", "ann", "hunter2"); !errors.Is(err, errBusy) {
+				t.Errorf("got %v, want %v", err, errBusy)
+			}
+			return time.Since(start)
+		}
+		for range 2 { // the second round needs the places that the first one released
+			var wg sync.WaitGroup
+			for range maxPendingSignIns {
+				wg.Go(func() {
+					if got := waitTime(); got != signInTimeout {
+						t.Errorf("a sign-in within the limit waited for %s", got)
+					}
+				})
+			}
+			synctest.Wait()
+			if got := waitTime(); got != 0 {
+				t.Errorf("a sign-in above the limit waited for %s", got)
+			}
+			wg.Wait()
+		}
+	})
 }
