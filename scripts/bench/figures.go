@@ -187,13 +187,13 @@ func (f *figures) headline() string {
 			moreMemory++
 		}
 		if c.setup.name == "narrow" && strings.HasPrefix(c.Case, "put/") || c.setup.name == "wide" && strings.HasPrefix(c.Case, "put/1MiB") {
-			examples = append(examples, fmt.Sprintf("%.1f for %s (%s)", c.RateRatio, c.label(), c.setup.title))
+			examples = append(examples, fmt.Sprintf("- %s, %s: %.1f times\n", c.setup.title, c.label(), c.RateRatio))
 		}
 	}
 	text := ""
 	if len(examples) > 0 {
-		text = "With all nodes on one machine, the ratio of Holdfast's throughput to MinIO's is " + strings.Join(examples, "; ") + ". "
+		text = "Throughput compared with MinIO, with all nodes on one machine:\n\n" + strings.Join(examples, "") + "\n"
 	}
-	return text + fmt.Sprintf("Of %d benchmark cases, it is not consistently faster in %d, and uses more memory in %d. [Performance](%s) has the versions, the method and all results.\n",
+	return text + fmt.Sprintf("Of %d benchmark cases, Holdfast is not consistently faster in %d, and uses more memory in %d. [Performance](%s) has the versions, the method and all results.\n",
 		len(f.rows), notAhead, moreMemory, pagePath)
 }

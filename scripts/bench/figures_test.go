@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/xml"
 	"io"
+	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -33,8 +34,8 @@ func TestFiguresShowSpreadLossesAndMissingRows(t *testing.T) {
 		"| PUT 4 KiB | 500/100 op/s | 5.00 (4.00–6.00) | 2000/10000 µs/op | **300/200** |",
 		"| GET 4 KiB, SSE-C | 110/100 op/s | **1.10 (0.90–1.20)** |",
 		"did not finish: narrow, disks",
-		"is 5.0 for PUT 4 KiB (4 nodes)",
-		"Of 2 benchmark cases, it is not consistently faster in 1, and uses more memory in 1.",
+		"\n- 4 nodes, PUT 4 KiB: 5.0 times\n",
+		"Of 2 benchmark cases, Holdfast is not consistently faster in 1, and uses more memory in 1.",
 	} {
 		if !strings.Contains(text, want) {
 			t.Errorf("missing %q in\n%s", want, text)
@@ -79,5 +80,15 @@ func TestIncompleteOrMixedResultsAreNotPublished(t *testing.T) {
 		if err := p.writePages(io.Discard); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want %q", err, want)
 		}
+	}
+}
+
+func TestDataInMemoryIsRejected(t *testing.T) {
+	if mounts, _ := os.ReadFile("/proc/mounts"); os.Geteuid() != 0 || !strings.Contains(string(mounts), " /dev/shm tmpfs ") {
+		t.Skip("requires root and a tmpfs")
+	}
+	t.Setenv("TMPDIR", "/dev/shm")
+	if _, err := new(publisher).prepare(t.Context()); err == nil || !strings.Contains(err.Error(), "set TMPDIR") {
+		t.Errorf("got %v, want an error about TMPDIR", err)
 	}
 }

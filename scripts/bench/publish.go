@@ -17,6 +17,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // publishCommand is the subcommand that regenerates the published figures.
@@ -151,6 +153,9 @@ func (p *publisher) prepare(ctx context.Context) (versions record, err error) {
 			return versions, err
 		}
 	}
+	if err := checkDiskBacked(os.TempDir()); err != nil {
+		return versions, err
+	}
 	for _, page := range []string{readmePath, pagePath} {
 		if _, err := replaceGenerated(page, ""); err != nil {
 			return versions, err
@@ -175,6 +180,18 @@ func (p *publisher) prepare(ctx context.Context) (versions record, err error) {
 		p.results = filepath.Join(p.results, "smoke")
 	}
 	return versions, errors.Join(err, os.MkdirAll(p.results, 0o755))
+}
+
+// checkDiskBacked returns an error if dir is on a file system in memory, where syncs cost nothing.
+func checkDiskBacked(dir string) error {
+	var st unix.Statfs_t
+	if err := unix.Statfs(dir, &st); err != nil {
+		return fmt.Errorf("cannot use %s for the data: %w", dir, err)
+	}
+	if kind := uint32(st.Type); kind == unix.TMPFS_MAGIC || kind == unix.RAMFS_MAGIC {
+		return fmt.Errorf("%s is in memory, so syncs would not be measured; set TMPDIR to a directory on a disk", dir)
+	}
+	return nil
 }
 
 func (p *publisher) selectSetups(only string) (selected []setup, _ error) {
