@@ -11,6 +11,8 @@ package slowtest
 import (
 	"os"
 	"runtime/debug"
+	"slices"
+	"strings"
 	"testing"
 )
 
@@ -31,9 +33,19 @@ func Main(m *testing.M) {
 // takes more than about a second.
 func Integration(t testing.TB) {
 	t.Helper()
-	if !integration {
+	if !hasIntegrationTag() {
 		t.Skip("integration test: run with -tags integration")
 	}
+}
+
+// hasIntegrationTag reports whether the program was built with -tags integration. It reads the build
+// information, because a build constraint would make each tier recompile all tests that import this
+// package.
+func hasIntegrationTag() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.ContainsFunc(info.Settings, func(s debug.BuildSetting) bool {
+		return s.Key == "-tags" && slices.Contains(strings.Split(s.Value, ","), "integration")
+	})
 }
 
 // EnforceLimits reports whether a test should fail when it exceeds a limit on latency, memory use

@@ -1,5 +1,0 @@
-//go:build !integration
-
-package slowtest
-
-const integration = false
