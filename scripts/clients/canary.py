@@ -1,8 +1,11 @@
 """Searches all files that a server has written for byte strings."""
 
 import base64
-import mmap
+import hashlib
 import pathlib
+from collections.abc import Iterator
+
+CHUNK = 256 << 10  # small enough to stay in the CPU cache while all patterns are searched
 
 
 def forms(label, secret):
@@ -25,20 +28,37 @@ def files_under(*places):
         yield from (p for p in sorted(place.rglob("*")) if p.is_file()) if place.is_dir() else [place]
 
 
-def search(patterns, *places):
-    """Searches every file under places. patterns maps labels to byte strings. Returns the matching
-    paths by label, and the number of files and bytes searched."""
-    hits = {label: [] for label in patterns}
-    files = size = 0
-    for path in files_under(*places):
-        with open(path, "rb") as f:
-            length = path.stat().st_size
+def chunks(path: pathlib.Path, overlap: int) -> Iterator[bytes]:
+    """Yields the content of a file in chunks that extend into the next one by overlap bytes."""
+    with open(path, "rb") as f:
+        for offset in range(0, path.stat().st_size, CHUNK):
+            f.seek(offset)
+            yield f.read(CHUNK + overlap)
+
+
+class Searcher:
+    """Searches files for patterns, which maps labels to byte strings. Identical chunks are searched
+    only once, because most of them are zeros or have not changed since the previous search."""
+
+    def __init__(self, patterns: dict[str, bytes]) -> None:
+        self.patterns = patterns
+        self.labels_by_digest: dict[bytes, list[str]] = {}
+
+    def labels_in(self, chunk: bytes) -> list[str]:
+        digest = hashlib.sha1(chunk, usedforsecurity=False).digest()
+        if digest not in self.labels_by_digest:
+            self.labels_by_digest[digest] = [label for label, pattern in self.patterns.items() if pattern in chunk]
+        return self.labels_by_digest[digest]
+
+    def search(self, *places: pathlib.Path) -> tuple[dict[str, list[pathlib.Path]], int, int]:
+        """Searches every file under places. Returns the matching paths by label, and the number of
+        files and bytes searched."""
+        hits: dict[str, list[pathlib.Path]] = {label: [] for label in self.patterns}
+        overlap = max(map(len, self.patterns.values()))
+        files = size = 0
+        for path in files_under(*places):
             files += 1
-            size += length
-            if length == 0:
-                continue  # cannot be mapped
-            with mmap.mmap(f.fileno(), 0, access=mmap.ACCESS_READ) as data:
-                for label, pattern in patterns.items():
-                    if data.find(pattern) >= 0:
-                        hits[label].append(path)
-    return hits, files, size
+            size += path.stat().st_size
+            for label in {label for chunk in chunks(path, overlap) for label in self.labels_in(chunk)}:
+                hits[label].append(path)
+        return hits, files, size

@@ -208,8 +208,9 @@ class Matrix:
         metrics.write_bytes(holdfast.metrics())
         forbidden = self.forbidden | {"root password": self.server.secret.encode()}
         control = {"plaintext of plain objects": self.files["plain"].canary}
+        searcher = canary.Searcher(forbidden | control)
         for when in ("while it ran", "after it stopped"):
-            hits, files, size = canary.search(forbidden | control, holdfast.data, holdfast.log, metrics)
+            hits, files, size = searcher.search(holdfast.data, holdfast.log, metrics)
             # The root password is expected in the credentials file of `holdfast dev`.
             hits["root password"] = [p for p in hits["root password"] if p.parent != holdfast.data]
             for label in forbidden:
