@@ -41,8 +41,8 @@ check: export RAPID_SEED := 1
 
 # These parts spend much of their time waiting, so check runs JOBS of them concurrently, longest
 # first, after the others. Each prints its output when it ends.
-JOBS := 3
-check: CONCURRENT := clients sites rolling faults worst cluster media bytes walk receivers rescue
+JOBS := 4
+check: CONCURRENT := clients rolling faults worst sites cluster walk bytes media receivers rescue
 
 check check-long:
 	@$(call run-parts,$(filter-out $(CONCURRENT),$(PARTS)),-j1)
@@ -56,13 +56,16 @@ timed-%:
 test:
 	go test ./...
 
-# The packages whose tests depend on the integration tag. `make test` runs all tests of the others.
-TAGGED = $(addprefix ./,$(sort $(dir $(shell git grep --untracked -lE 'testsupport/slowtest"|^//go:build.*integration' -- '*_test.go' ':!scripts'))))
+# The packages whose tests depend on the integration tag, directly or through a fixture that calls
+# slowtest.Integration. `make test` runs all tests of the others.
+SLOW_GREP = git grep --untracked -lE -e 'slowtest\.Integration'
+SLOW_FIXTURES = $(patsubst %/,%,$(dir $(shell $(SLOW_GREP) -- '*.go' ':!*_test.go')))
+TAGGED = $(addprefix ./,$(sort $(dir $(shell $(SLOW_GREP) -e '^//go:build.*integration' $(SLOW_FIXTURES:%=-e '/%"') -- '*_test.go' ':!scripts'))))
 
-# Many of these tests wait for timeouts and elections, so more of them run in parallel than a small
-# machine has cores.
+# Many of these tests wait for timeouts and elections, so more tests and packages run in parallel than
+# a small machine has cores.
 integration:
-	go test -tags integration -parallel 4 -timeout 30m $(TAGGED) $(SCRIPTS)
+	go test -tags integration -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1))) -parallel 4 -timeout 30m $(TAGGED) $(SCRIPTS)
 
 # The tests that call slowtest.EnforceLimits, one at a time.
 LIMIT_GREP = git grep -F -e slowtest.EnforceLimits
@@ -82,7 +85,7 @@ vet:
 	go vet -tags integration ./... $(SCRIPTS)
 
 lint: $(LINT)
-	$(LINT) run --allow-serial-runners ./... $(SCRIPTS)
+	GOGC=400 GOMEMLIMIT=6GiB $(LINT) run --allow-serial-runners ./... $(SCRIPTS)
 
 # Checks for known vulnerabilities, if the vulnerability database is reachable.
 vulns:
@@ -92,10 +95,10 @@ vulns:
 console:
 	scripts/console/check $(CACHE)
 
-# Builds the linter once per version. Optimizations are off, because they cost more time than they
-# save.
+# Builds the linter once per version. Most of the modules from GitHub are linters that do not run, so
+# they are not optimized.
 $(LINT):
-	GOBIN=$(dir $(LINT)) go install -gcflags 'all=-N -l' github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
+	GOBIN=$(dir $(LINT)) go install -gcflags 'github.com/...=-N -l -dwarf=false' github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 
 # Lints the Helm chart, validates it against the Kubernetes types, and runs its pods in network
 # namespaces. scripts/helm/go.mod pins the versions of Helm and Kubernetes.

@@ -4,9 +4,11 @@ package console_test
 
 import (
 	"bytes"
+	"cmp"
 	"image"
 	"image/png"
 	"io"
+	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -20,6 +22,7 @@ import (
 
 // TestObjects covers everyday operations on objects.
 func TestObjects(t *testing.T) {
+	t.Setenv("CHROMIUM", cmp.Or(os.Getenv("CHROMIUM"), "chromium")) // the headless shell has no PDF viewer
 	s := newTestEnv(t, 1, erasure.Scheme{})
 	if err := s.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}); err != nil {
 		t.Fatal(err)
@@ -161,6 +164,10 @@ func testPreview(t *testing.T, s *testEnv, p *browsertest.Page) {
 	p.WaitUntil("document.querySelector('.preview pre').innerText.length == 256 * 1024")
 	open("paper.pdf")
 	p.WaitUntil("!navigator.pdfViewerEnabled || document.querySelector('.preview iframe')?.src.startsWith('blob:')")
+	var hasViewer bool
+	if p.Eval("navigator.pdfViewerEnabled", &hasViewer); !hasViewer && os.Getenv("CI_MUST_RUN") != "" {
+		t.Error("the browser has no PDF viewer, so the preview was not tested")
+	}
 	var hacked int
 	p.Eval("globalThis.hacked ?? 0", &hacked)
 	if hacked != 0 {
