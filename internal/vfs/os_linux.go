@@ -34,9 +34,20 @@ func datasync(f *os.File) error {
 			if err != nil {
 				return fmt.Errorf("vfs: fdatasync %s: %w", f.Name(), err)
 			}
-			return nil
+			return checkNotShutDown(f)
 		}
 	}
+}
+
+// checkNotShutDown returns an error if the file system has stopped accepting writes. If ext4 stops
+// during an fdatasync, it cannot mark preallocated blocks as written, so they later read as zeros.
+// It does not report this to fdatasync. An empty write detects the state without any disk access.
+func checkNotShutDown(f *os.File) error {
+	// Other errors, such as EBADF for a read-only file, do not concern the synced data.
+	if _, err := unix.Write(int(f.Fd()), nil); err == unix.EIO || err == unix.EROFS {
+		return fmt.Errorf("vfs: the file system stopped during fdatasync of %s: %w", f.Name(), err)
+	}
+	return nil
 }
 
 func (f *osFile) Allocate(off, n int64) error {

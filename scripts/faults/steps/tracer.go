@@ -131,7 +131,7 @@ func (t *Tracer) respond(r response) {
 // threads have just started.
 func (t *Tracer) handleStep(n *notification) bool {
 	call, path := stepSyscalls[uint32(n.nr)], syscallPath(n)
-	if n.nr == unix.SYS_WRITE && path == "" { // not a file
+	if n.nr == unix.SYS_WRITE && (path == "" || n.args[2] == 0) { // not a file, or nothing to write
 		return true
 	}
 	if n.nr == unix.SYS_OPENAT && isRegularFile(path) { // opening an existing file is not a step
