@@ -329,7 +329,17 @@ func (s *Store) SetUserActive(ctx context.Context, account, user string, active 
 		if e := c.snap.byID[id]; e != nil && e.LDAP != nil { // the user could still sign in
 			return errDirectoryManaged("states")
 		}
-		for _, k := range c.snap.accessKeys(account, id) {
+		// Disable the key that represents the user last, and enable it first. An interrupted change
+		// then never leaves a disabled user with active keys.
+		keys := slices.Clone(c.snap.accessKeys(account, id))
+		if i := slices.IndexFunc(keys, func(k *Key) bool { return k.AccessKey == user }); i >= 0 {
+			to := len(keys) - 1
+			if active {
+				to = 0
+			}
+			keys[i], keys[to] = keys[to], keys[i]
+		}
+		for _, k := range keys {
 			if k.Active == active || active && !k.Paused && k.AccessKey != user {
 				continue
 			}

@@ -284,7 +284,8 @@ func (c *changeSet) delete(tableIndex int, name string) {
 
 // transact calls the build function with a change set based on a fresh snapshot, and commits the
 // resulting changes. It retries if any of the affected documents changed in the meantime, so the
-// function may be called several times.
+// function may be called several times. If the function calls stopIfFull, an error can follow a
+// commit of some of its changes.
 func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()

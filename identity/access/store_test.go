@@ -588,3 +588,41 @@ func TestUserWithMaximumKeysCanBeDisabledAndDeleted(t *testing.T) {
 		t.Error("the account still exists")
 	}
 }
+
+// MinIO's user status is the status of the key that is named after the user.
+func TestInterruptedChangeDoesNotReportUserAsDisabled(t *testing.T) {
+	for _, c := range []struct {
+		user   string // sorts before or after the other keys
+		active bool
+	}{{"ann", false}, {"zoe", true}} {
+		s, ctx := newFixture(t).newStore(t), t.Context()
+		a := s.FirstAccount().ID
+		must[*Entity](t)(s.Create(ctx, Entity{Kind: User, Account: a, Name: c.user}))
+		names := []string{c.user}
+		for i := range maxKeysWithImported - 1 {
+			names = append(names, fmt.Sprint("key", i))
+		}
+		slices.Sort(names)
+		for _, name := range names {
+			if err := s.PutKey(ctx, a, c.user, KeySpec{AccessKey: name, SecretKey: "my-own-secret"}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if err := s.SetUserActive(ctx, a, c.user, !c.active); err != nil {
+			t.Fatal(err)
+		}
+		commits := 0
+		interrupted := WithPrecondition(ctx, func() error {
+			if commits++; commits > 1 {
+				return io.ErrUnexpectedEOF
+			}
+			return nil
+		})
+		if err := s.SetUserActive(interrupted, a, c.user, c.active); !errors.Is(err, io.ErrUnexpectedEOF) {
+			t.Fatalf("%+v: got %v, want the interruption", c, err)
+		}
+		if !must[*Key](t)(s.Key(ctx, c.user)).Active {
+			t.Errorf("%+v: the user is reported as disabled, but some keys are active", c)
+		}
+	}
+}

@@ -41,7 +41,7 @@ func datasync(f *os.File) error {
 
 // checkNotShutDown returns an error if the file system has stopped accepting writes. If ext4 stops
 // during an fdatasync, it cannot mark preallocated blocks as written, so they later read as zeros.
-// It does not report this to fdatasync. An empty write detects the state without any disk access.
+// The fdatasync call can still succeed. An empty write detects the shutdown without any disk access.
 func checkNotShutDown(f *os.File) error {
 	// Other errors, such as EBADF for a read-only file, do not concern the synced data.
 	if _, err := unix.Write(int(f.Fd()), nil); err == unix.EIO || err == unix.EROFS {
