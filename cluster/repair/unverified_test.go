@@ -75,6 +75,7 @@ func TestReadableLostDrivesAreUsedForVerification(t *testing.T) {
 		w.layout.updateDrive(d.Status().ID, setGone)
 		w.putDrive(d.Status().ID, metapb.Drive_GONE)
 	}
+	w.scan()
 	for round := 0; round < 10 && !w.repair.Idle(); round++ {
 		w.repair.runIteration(t.Context())
 		w.clock.advance(maxBackoff)
@@ -84,7 +85,16 @@ func TestReadableLostDrivesAreUsedForVerification(t *testing.T) {
 	if st := w.repair.Stats(); st.Objects.Damaged > 0 || !w.repair.Idle() {
 		t.Errorf("stats = %+v: one corrupt shard of six caused object loss", st)
 	}
-	w.readAll()
+	for _, d := range w.drives[4:6] {
+		if w.isReferenced(d.Status().ID) {
+			t.Errorf("records still reference lost drive %s", d.Status().ID)
+		}
+	}
+	for a := range w.drives { // Every shard is intact if any four of them decode.
+		for b := range a {
+			w.readWithout(a, b)
+		}
+	}
 }
 
 // Five shards agree on corrupt data, because one was rebuilt from a corrupt source while the sixth
