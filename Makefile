@@ -1,14 +1,21 @@
 # There are three tiers of tests: `go test ./...`, `make check` (CI) and `make check-long`. See CONTRIBUTING.md.
 
 CACHE ?= $(or $(HOLDFAST_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/holdfast)
-LINT_VERSION := v2.15.0
-LINT := $(CACHE)/golangci-lint-$(LINT_VERSION)/golangci-lint
+# The newest version that conda-forge has built.
+LINT_VERSION := v2.12.2
+LINT_PREFIX := $(CACHE)/golangci-lint-$(LINT_VERSION)
+LINT := $(LINT_PREFIX)/bin/golangci-lint
 NFPM_VERSION := v2.45.2
 NFPM := $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
 # The packages with the most shared state. The race detector is too slow to run on all of them in
 # CI: `make race RACE=./...` takes about 20 minutes longer.
-RACE := ./node/server ./erasure/fanout ./object ./cluster/repair ./meta/wire ./internal/rpc/... ./exchange/importer ./exchange/replicator ./cluster/outbox
+RACE := ./node/server ./erasure/fanout ./object ./cluster/repair ./meta/wire ./internal/rpc/... ./cluster/outbox
+
+# Each test of these packages starts whole servers, so check runs only those with concurrent changes
+# under the race detector. check-long runs all of them.
+RACE_SERVERS := ./exchange/importer ./exchange/replicator
+RACE_SERVER_TESTS ?= Concurren|Converges|During
 
 # The packages in scripts, which ./... omits (see go.mod), except those with a module of their own.
 SCRIPTS = $(filter-out ./scripts/helm/ ./scripts/clients/signin/ ./scripts/faults/testdata/%,$(addprefix ./,$(sort $(dir $(shell git ls-files 'scripts/*.go')))))
@@ -33,8 +40,9 @@ build:
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race clients faults media receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose minio-image
+check-long: PARTS := limits race faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose minio-image
 check-long: export TEST_LIMITS := 1
+check-long: export RACE_SERVER_TESTS = .
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
 check: export RAPID_SEED := 1
@@ -63,9 +71,10 @@ SLOW_FIXTURES = $(patsubst %/,%,$(dir $(shell $(SLOW_GREP) -- '*.go' ':!*_test.g
 TAGGED = $(addprefix ./,$(sort $(dir $(shell $(SLOW_GREP) -e '^//go:build.*integration' $(SLOW_FIXTURES:%=-e '/%"') -- '*_test.go' ':!scripts'))))
 
 # Many of these tests wait for timeouts and elections, so more tests and packages run in parallel than
-# a small machine has cores.
+# a small machine has cores. The slowest packages start first, so that none is left to run alone.
+SLOWEST := ./server/ ./cmd/holdfast/ ./api/console/ ./internal/sim/ ./meta/replica/
 integration:
-	go test -tags integration -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1))) -parallel 4 -timeout 30m $(TAGGED) $(SCRIPTS)
+	go test -tags integration -p $(shell echo $$(($$(getconf _NPROCESSORS_ONLN) + 1))) -parallel 4 -timeout 30m $(SLOWEST) $(filter-out $(SLOWEST),$(TAGGED)) $(SCRIPTS)
 
 # The tests that call slowtest.EnforceLimits, one at a time.
 LIMIT_GREP = git grep -F -e slowtest.EnforceLimits
@@ -75,7 +84,8 @@ limits:
 		$(addprefix ./,$(sort $(dir $(shell $(LIMIT_GREP) -l -- '*_test.go'))))
 
 race:
-	go test -race -short -tags integration -parallel 4 $(RACE)
+	TEST_LIMITS= go test -race -short -tags integration -parallel 4 $(RACE)
+	TEST_LIMITS= go test -race -short -tags integration -parallel 4 -run '$(RACE_SERVER_TESTS)' $(RACE_SERVERS)
 
 fmt:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
@@ -95,9 +105,11 @@ vulns:
 console:
 	scripts/console/check $(CACHE)
 
-# Builds the linter once per version. Most of the modules from GitHub are linters that do not run, so
-# they are not optimized.
+# Installs the linter once per version: from conda-forge if micromamba is available, and otherwise from
+# source, which takes minutes. Most of the modules from GitHub are linters that do not run, so they
+# are not optimized.
 $(LINT):
+	micromamba create --quiet --yes --no-deps --prefix $(LINT_PREFIX) --override-channels --channel conda-forge golangci-lint==$(LINT_VERSION:v%=%) 2>/dev/null || \
 	GOBIN=$(dir $(LINT)) go install -gcflags 'github.com/...=-N -l -dwarf=false' github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(LINT_VERSION)
 
 # Lints the Helm chart, validates it against the Kubernetes types, and runs its pods in network
@@ -210,9 +222,9 @@ faults-short: faults media receivers bytes walk worst cluster-all power refill s
 sim:
 	go test -tags integration ./internal/sim -run TestClusterSurvives -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
 
-# make integration runs seeds 1 to 10.
+# make integration runs seeds 1 to 4.
 seeds:
-	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=11
+	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=5
 
 # Runs the long fault scenarios with new seeds each time: make faults-long HOURS=8
 faults-long:

@@ -98,8 +98,12 @@ func TestWriteMovesOffUnreachableNode(t *testing.T) {
 		{"commit", 3 << 20, nodetest.Commit, 0},
 	}
 	for name, write := range writes {
-		for _, f := range faults {
-			for _, c := range []*seal.CustomerKey{nil, newCustomerKey(t, 1)} {
+		for i, f := range faults {
+			keys := []*seal.CustomerKey{nil, newCustomerKey(t, 1)}
+			if testing.Short() {
+				keys = keys[i%2:][:1]
+			}
+			for _, c := range keys {
 				t.Run(fmt.Sprintf("%s/%s/encrypted=%t", name, f.name, c != nil), func(t *testing.T) {
 					withFakeClock(t, func(t *testing.T) {
 						o := newNodeOutage(t)

@@ -247,6 +247,9 @@ func (c *testCluster) checkAllDelivered() {
 func TestDeliverySurvivesRandomFailures(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(16) {
+		if testing.Short() && seed%3 != 0 {
+			continue
+		}
 		synctest.Test(t, func(t *testing.T) {
 			random, chance := rand.New(rand.NewPCG(seed, 0)), rand.New(rand.NewPCG(seed, 1))
 			w := newTestCluster(t, 3)

@@ -3,6 +3,7 @@ package importer_test
 import (
 	"bytes"
 	"context"
+	"crypto/sha256"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -181,6 +182,9 @@ func (s *store) populate(t *testing.T) {
 	must(t, s.MakeBucket(ctx, "kept", minio.MakeBucketOptions{ObjectLocking: true}))
 	must(t, s.MakeBucket(ctx, "mixed", minio.MakeBucketOptions{}))
 	large := bytes.Repeat([]byte("0123456789abcdef"), 700_000) // two 5 MiB parts and a shorter final part
+	if testing.Short() {
+		large = large[:5<<20+1]
+	}
 	for _, bucket := range []string{"plain", "kept"} {
 		for n, key := range unusualKeys() {
 			s.put(t, bucket, key, []byte(strings.Repeat(key, n*1000)), minio.PutObjectOptions{ContentType: "text/x-" + fmt.Sprint(n), UserMetadata: map[string]string{"Name": fmt.Sprint("n ", n)}, UserTags: map[string]string{"nr": fmt.Sprint(n), "a b": "c+d"}})
@@ -251,14 +255,7 @@ func (s *store) describeObject(t *testing.T, bucket string, o *minio.ObjectInfo)
 	for _, name := range []string{"Date", "X-Amz-Request-Id", "X-Amz-Id-2"} {
 		delete(headers, name)
 	}
-	return fmt.Sprintf(" %d %x %v %v", len(data), hashBytes(data), set, headers)
-}
-
-func hashBytes(b []byte) (n uint64) {
-	for _, c := range b {
-		n = n*1099511628211 + uint64(c)
-	}
-	return n
+	return fmt.Sprintf(" %d %x %v %v", len(data), sha256.Sum256(data), set, headers)
 }
 
 // assertStoresEqual compares the snapshots of two stores line by line.

@@ -243,6 +243,9 @@ func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, 
 		return p.runHarnessTest(ctx, dir, overlay)
 	}
 	test, flags, _ := strings.Cut(p.test, " ")
+	if p.pkg == simulationPkg {
+		flags = "-seeds 10 " + flags // the bug's own -seeds takes precedence
+	}
 	args := append([]string{"test", "-tags=integration", "-vet=off", "-count=1", "-timeout=5m", "-overlay=" + overlay, "-run", test, p.pkg}, strings.Fields(flags)...)
 	out, err := exec.CommandContext(ctx, "go", args...).CombinedOutput()
 	for line := range strings.Lines(string(out)) {
