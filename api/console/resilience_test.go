@@ -192,10 +192,16 @@ func TestSessionIsSharedAcrossTabs(t *testing.T) {
 	second := first.OpenSiblingTab(address + "#/keys")
 	second.Fill("New key name", "not saved")
 
+	// If the form takes the focus after it appears, a secret key can end up in the access key field.
+	second.Eval("new MutationObserver(() => { const e = document.querySelector('input[name=access]'); if (e) globalThis.focused ??= e == document.activeElement; }).observe(document.body, {childList: true, subtree: true})", nil)
 	second.Eval("dispatchEvent(new Event('keygone'))", nil) // simulates a response that the access key does not exist
 	second.WaitForText("Your access key is no longer valid.")
 	s.screenshot(second, "signin-again")
 	signIn(second)
+	focused := false
+	if second.Eval("globalThis.focused", &focused); !focused {
+		t.Error("the sign-in form appeared before it had the focus")
+	}
 	second.WaitUntil("!document.querySelector('dialog') && findByName('New key name', 'input').value == 'not saved'")
 	second.Click("Generate key")
 	second.Click("Sign out")

@@ -1,6 +1,6 @@
 // The sign-in page, for access keys, directory users and identity providers.
 
-import { html, t, useEffect, useRef, useState } from '../language.js';
+import { html, t, useEffect, useLayoutEffect, useRef, useState } from '../language.js';
 import { directoryCredentials, isDirectorySession } from '../api/ldap.js';
 import { startSignIn, finishSignIn, provider, takeAuthResponse } from '../api/oidc.js';
 import { nameOf, session, signIn, status } from '../session.js';
@@ -23,7 +23,8 @@ export function SignIn({ again = false }) {
   const withPassword = hasDirectory && !prefersKey;
   /** @type {{current: HTMLFormElement | null}} */
   const fields = useRef(null);
-  useEffect(() => { fields.current?.querySelector('input')?.focus(); }, [loading, withPassword]);
+  // Focus before the form is painted. Later, it would take the focus from a user who is typing.
+  useLayoutEffect(() => { fields.current?.querySelector('input')?.focus(); }, [loading, withPassword]);
   /** @param {SubmitEvent} event */
   const submit = (event) => {
     event.preventDefault();
@@ -78,7 +79,7 @@ export function SignInAgain() {
   /** @type {{current: HTMLDialogElement | null}} */
   const dialog = useRef(null);
   const show = () => dialog.current?.isConnected && dialog.current.showModal();
-  useEffect(() => { show(); }, []);
+  useLayoutEffect(() => { show(); }, []);
   return html`<dialog class="again" ref=${dialog} aria-label="Sign in" onClose=${show}><${SignIn} again=${true} /></dialog>`;
 }
 
