@@ -34,6 +34,8 @@ func loadAsMinIO(t *testing.T, env, args string, files map[string]string) (serve
 			t.Fatal(err)
 		}
 	}
+	t.Setenv("HOLDFAST_CACHE", "") // restores the variable after the test
+	os.Unsetenv("HOLDFAST_CACHE")  // it configures the Makefile, and the server would warn about it
 	for v := range strings.FieldsSeq(env) {
 		name, value, _ := strings.Cut(v, "=")
 		t.Setenv(name, value)
