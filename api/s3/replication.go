@@ -16,6 +16,7 @@ import (
 	"holdfast/bucket/lock"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/replication"
+	"holdfast/bucket/tagging"
 	"holdfast/identity/access"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
@@ -100,6 +101,11 @@ func (c *call) applyUploadRulesToReplica(b *object.BucketInfo, r *object.Replica
 	a := object.Attributes{Protection: r.Protection}
 	if err := params.ParseObjectHeaders(&a, params.UploadHeaders(&r.Attributes)); err != nil {
 		return err
+	}
+	// Keep the sender's order of the tags. Both clusters must compare the same text to agree on which
+	// of two simultaneous changes wins.
+	if tagging.EqualHeaders(r.Tags, a.Tags) {
+		a.Tags = r.Tags
 	}
 	r.Attributes = a
 	var byDefault seal.SSE

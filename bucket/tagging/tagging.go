@@ -149,6 +149,11 @@ func (s Set) Header() string {
 	return strings.Join(pairs, "&")
 }
 
+// EqualHeaders reports whether two encoded sets differ at most in the order of their tags.
+func EqualHeaders(a, b string) bool {
+	return a == b || slices.Equal(slices.Sorted(strings.SplitSeq(a, "&")), slices.Sorted(strings.SplitSeq(b, "&")))
+}
+
 // Get returns the value of the tag with the given key.
 func (s Set) Get(key string) (string, bool) {
 	for _, t := range s {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/bucket/tagging"
 	"holdfast/internal/kind"
 	"holdfast/object"
 )
@@ -94,7 +95,7 @@ func (c *copier) verifyVersion(ctx context.Context, v *version, local *object.Ve
 // syncTagsAndLocks updates the tags and locks of the local version to match those in source.
 func (c *copier) syncTagsAndLocks(ctx context.Context, v *version, source *object.Adoption, local *object.Info, result *keyResult) error {
 	u := object.UpdateRequest{Bucket: c.bucket, Key: v.Key, VersionID: local.Identity.String(), BypassGovernance: true}
-	if source.Tags != local.Tags {
+	if !tagging.EqualHeaders(source.Tags, local.Tags) {
 		u.Tags = &source.Tags
 	}
 	if !sameRetention(source.Retention, local.Retention) {

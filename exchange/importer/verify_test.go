@@ -12,6 +12,7 @@ import (
 
 	"holdfast/exchange/importer"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/object"
 )
 
 // TestVerifyFindsChangedTags covers tags and locks, which change without a new version. Before the
@@ -28,6 +29,9 @@ func TestVerifyFindsChangedTags(t *testing.T) {
 		must(t, from.PutObjectTagging(t.Context(), "kept", "again", set, minio.PutObjectTaggingOptions{}))
 	}
 	retag("1")
+	// The same tags in another order are not a difference.
+	_, err := to.Engine.Update(t.Context(), object.UpdateRequest{Bucket: "kept", Key: "a b", Tags: new("nr=0&a+b=c%2Bd")})
+	must(t, err)
 	hold := minio.LegalHoldDisabled
 	must(t, from.PutObjectLegalHold(t.Context(), "kept", "locked", minio.PutObjectLegalHoldOptions{Status: &hold}))
 	verify := func() *importer.Pass {

@@ -121,3 +121,25 @@ func TestRescanDoesNotPropagateDefaultRetention(t *testing.T) {
 		t.Errorf("the retention is %+v, and %+v at the other site", here.Retention, there.Retention)
 	}
 }
+
+// A tie is broken by comparing the stored tags, which PutObjectTagging leaves in the client's order.
+// If the destination sorted them, each site could prefer its own change.
+func TestSimultaneousChangesConvergeWithUnsortedTags(t *testing.T) {
+	a, b := newSitePair(t, true)
+	a.put(t, "k", "x", minio.PutObjectOptions{})
+	a.waitForStatus(t, "k", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForScan(t)
+	a.waitForEmptyOutbox(t)
+	changed, err := a.Engine.Update(t.Context(), object.UpdateRequest{Bucket: "bucket", Key: "k", Tags: new("z=1&k=a")})
+	must(t, err)
+	// Give the other site a change in the same millisecond.
+	_, err = b.Engine.AcceptReplica(t.Context(), &object.Replica{Changed: changed.Changed, Adoption: object.Adoption{
+		Bucket: "bucket", Key: "k", ID: changed.Identity, Attributes: object.Attributes{Tags: "m=b"}}})
+	must(t, err)
+	for _, s := range []*site{a, b} {
+		must(t, s.Engine.QueueForReplication(t.Context(), "bucket", "other", []object.VersionEntry{{ListEntry: object.ListEntry{Key: "k"}, Identity: changed.Identity}}))
+		s.waitForEmptyOutbox(t)
+	}
+	a.assertTag(t, "k", "a")
+	b.assertTag(t, "k", "a")
+}
