@@ -114,7 +114,7 @@ func TestClusterPageWarnings(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.WaitForText("The data below was last updated at")
-	p.WaitUntil("document.querySelector('nav .mark')?.innerText.includes('not responding')")
+	p.WaitUntil("document.querySelector('nav .mark')?.innerText.includes('not responding') && findByName('Cluster', 'nav a')")
 	s.screenshot(p, "cluster-stopped")
 	var color string
 	p.Eval("(() => { const e = document.querySelector('.figure'); return getComputedStyle(e.closest('.old')).filter + (e.innerText == 'Full' && e.parentElement.innerText.includes(' at ')); })()", &color)

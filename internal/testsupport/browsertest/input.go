@@ -1,9 +1,10 @@
 package browsertest
 
 // finderScript defines helpers that find visible elements by their accessible name: aria-label,
-// label, placeholder or text. If a dialog is open, only its elements are considered.
+// label, placeholder or text. If a dialog is open, only its elements are considered. The count of
+// problems in a link is ignored, because it can appear at any time.
 const finderScript = `globalThis.findByName = (name, kinds) => {
-	const nameOf = (e) => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText ?? '').replace(/\s+/g, ' ').trim();
+	const nameOf = (e) => (e.getAttribute('aria-label') ?? e.labels?.[0]?.innerText ?? e.innerText ?? '').replace(e.querySelector('.mark')?.innerText ?? '', '').replace(/\s+/g, ' ').trim();
 	const scope = document.querySelector('dialog[open]') ?? document;
 	const all = [...scope.querySelectorAll(kinds)].filter((e) => e.checkVisibility() && !e.disabled);
 	return all.find((e) => nameOf(e) === name);
