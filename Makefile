@@ -58,12 +58,8 @@ check check-long:
 
 run-parts = $(if $(1),echo "running: $(1)"; $(MAKE) --no-print-directory $(2) $(addprefix timed-,$(1)))
 
-# clients is the longest concurrent part, and has few threads. The others yield to it, so that it does
-# not end up running alone.
-NICE = $(if $(filter-out clients,$(filter $*,$(CONCURRENT))),3,0)
-
 timed-%:
-	@start=$$(date +%s); nice -n $(NICE) $(MAKE) $* && echo "$* passed in $$(($$(date +%s) - start)) s"
+	@start=$$(date +%s); $(MAKE) $* && echo "$* passed in $$(($$(date +%s) - start)) s"
 
 test:
 	go test ./...
