@@ -83,6 +83,7 @@ limits:
 		-run "^($$($(LIMIT_GREP) -hp -- '*_test.go' | sed -n 's/^func \(Test[^(]*\).*/\1/p' | paste -sd '|'))\$$" \
 		$(addprefix ./,$(sort $(dir $(shell $(LIMIT_GREP) -l -- '*_test.go'))))
 
+# The race detector is too slow for the limits that check-long enforces.
 race:
 	TEST_LIMITS= go test -race -short -tags integration -parallel 4 $(RACE)
 	TEST_LIMITS= go test -race -short -tags integration -parallel 4 -run '$(RACE_SERVER_TESTS)' $(RACE_SERVERS)

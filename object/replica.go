@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/bucket/replication"
+	"holdfast/bucket/tagging"
 	"holdfast/cluster/outbox"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
@@ -190,6 +191,9 @@ func (e *Engine) AcceptReplica(ctx context.Context, r *Replica) (missingPart int
 	case existing != nil && existing.DeleteMarker:
 		return 0, nil
 	case existing != nil:
+		if tagging.EqualHeaders(r.Tags, existing.Tags) { // a different order alone must not win a tie
+			r.Tags = existing.Tags
+		}
 		return 0, e.updateReplica(ctx, t, r)
 	case !kind.Is(err, kind.NoSuchVersion) && !kind.Is(err, kind.NoSuchKey):
 		return 0, err

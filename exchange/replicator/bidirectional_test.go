@@ -7,6 +7,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/object"
+	"holdfast/proto/metapb"
 )
 
 // waitForEmptyOutbox waits until no events are queued for the other site.
@@ -142,4 +143,26 @@ func TestSimultaneousChangesConvergeWithUnsortedTags(t *testing.T) {
 	}
 	a.assertTag(t, "k", "a")
 	b.assertTag(t, "k", "a")
+}
+
+// Release 0.4.0 stored the tags of a replica in sorted order. The original's order must not count as
+// a change, because a change would replace the retention that the destination added.
+func TestRescanKeepsRetentionOfReplicaWithSortedTags(t *testing.T) {
+	a, b := newSitePair(t, false)
+	a.put(t, "k", "x", minio.PutObjectOptions{})
+	a.waitForStatus(t, "k", "COMPLETED", minio.StatObjectOptions{})
+	a.waitForScan(t)
+	a.waitForEmptyOutbox(t)
+	changed, err := a.Engine.Update(t.Context(), object.UpdateRequest{Bucket: "bucket", Key: "k", Tags: new("z=1&k=a")})
+	must(t, err)
+	old := object.Attributes{Tags: "k=a&z=1"}
+	old.Retention = &object.Retention{Mode: metapb.Retention_GOVERNANCE, Until: time.Now().Add(time.Hour)}
+	_, err = b.Engine.AcceptReplica(t.Context(), &object.Replica{Changed: changed.Changed, Adoption: object.Adoption{
+		Bucket: "bucket", Key: "k", ID: changed.Identity, Attributes: old}})
+	must(t, err)
+	must(t, a.Engine.QueueForReplication(t.Context(), "bucket", "other", []object.VersionEntry{{ListEntry: object.ListEntry{Key: "k"}, Identity: changed.Identity}}))
+	a.waitForEmptyOutbox(t)
+	if got, err := b.Engine.Stat(t.Context(), "bucket", "k", ""); err != nil || got.Retention == nil {
+		t.Errorf("the replica has the retention %+v, %v; want governance", got.Retention, err)
+	}
 }
