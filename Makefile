@@ -95,6 +95,9 @@ fmt:
 vet:
 	go vet -tags integration ./... $(SCRIPTS)
 
+# Each checkout has its own cache. Cached results contain absolute paths, so the exclusions in
+# .golangci.yml would not match the results from another checkout.
+lint: export GOLANGCI_LINT_CACHE := $(CACHE)/lint-results$(CURDIR)
 lint: $(LINT)
 	GOGC=400 GOMEMLIMIT=6GiB $(LINT) run --allow-serial-runners ./... $(SCRIPTS)
 
