@@ -26,11 +26,38 @@ import (
 //
 // The survivor may be a standby, which first makes itself a voter (see promoteForcedStandby). Lost
 // standbys are removed without a placeholder.
+//
+// The lost members may come back together and form a quorum of the old configuration. Each recovery
+// therefore starts a new generation of terms and raft IDs. An older generation cannot remove or
+// replace the replicas of a newer one, and stops serving once its host learns of the newer one.
 
-// forcedTermJump is the amount by which the surviving replica raises its term when a quorum is
-// forced. The lost members may come back together and hold their own elections before they learn of
-// their removal. The large jump keeps the survivor's term above any term that they reach.
-const forcedTermJump = 1 << 20
+// A recovery raises the term by forcedTermJump and skips forcedRaftIDJump raft IDs. The jumps exceed
+// any term and raft ID that the lost members reach on their own, so that the recovered group regards
+// every member that they add as removed.
+const forcedTermJump, forcedRaftIDJump = 1 << 20, 1 << 16
+
+// generation returns the generation of a term, which increases with every recovery.
+func generation(term uint64) uint16 { return uint16(term / forcedTermJump) }
+
+// SetRemoteTerm records the term of the group's newest known leader on another host, or 0 if there
+// is none. While it belongs to a newer generation, a local leader serves no requests.
+func (h *Host) SetRemoteTerm(group uint32, term uint64) {
+	if old := h.groups[group].remoteTerm.Swap(term); generation(old) != generation(term) {
+		h.notifyLeaderChange()
+	}
+}
+
+// isSuperseded reports whether a local replica or a remote leader of the group belongs to a newer
+// generation than term.
+func (h *Host) isSuperseded(group uint32, term uint64) bool {
+	newest := h.groups[group].remoteTerm.Load()
+	for _, l := range h.allLoops() {
+		if r := l.runningReplica(group); r != nil {
+			newest = max(newest, r.term.Load())
+		}
+	}
+	return generation(term) < generation(newest)
+}
 
 // ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost
 // drives. It must be called for only one replica of the group, or the group would have two leaders.
@@ -135,8 +162,9 @@ func (l *loop) proposePlaceholder(r *replica) {
 	r.pruneLostMembers() // a snapshot may have changed the members
 	for raftID, lost := range r.lostMembers {
 		if lost && r.config.isVoter(raftID) && !r.config.isJoint() {
-			changes := append(singleChange(pb.ConfChangeAddNode, r.config.next), singleChange(pb.ConfChangeRemoveNode, raftID)...)
-			l.proposeConfChange(newConfProposal(r.group, changes, encodeAddedMember(r.config.next, r.config.members[raftID])))
+			placeholder := r.config.next + forcedRaftIDJump
+			changes := append(singleChange(pb.ConfChangeAddNode, placeholder), singleChange(pb.ConfChangeRemoveNode, raftID)...)
+			l.proposeConfChange(newConfProposal(r.group, changes, encodeAddedMember(placeholder, r.config.members[raftID])))
 			return
 		}
 		if r.config.isStandby(raftID) && !r.config.isJoint() {

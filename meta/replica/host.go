@@ -43,6 +43,7 @@ type groupState struct {
 	full   atomic.Bool   // whether fewer than a quorum of the group's drives have free space
 	// standbyLag holds the result of Host.StandbyLag as a time.Duration.
 	standbyLag atomic.Int64
+	remoteTerm atomic.Uint64 // see Host.SetRemoteTerm
 }
 
 // leadership describes a local replica that is the leader of its group.
@@ -152,6 +153,9 @@ func (h *Host) LeaderChanged() <-chan struct{} {
 }
 
 func (h *Host) setLeader(l *loop, r *replica) {
+	if h.isSuperseded(r.group, r.hard.term) {
+		return
+	}
 	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.term, config: r.config}
 	for {
 		old := g.leader.Load()
@@ -234,7 +238,11 @@ func (h *Host) localLeader(group uint32) *leadership {
 	if int(group) >= len(h.groups) {
 		return nil
 	}
-	return h.groups[group].leader.Load()
+	g := &h.groups[group]
+	if lead := g.leader.Load(); lead != nil && generation(lead.term) >= generation(g.remoteTerm.Load()) {
+		return lead
+	}
+	return nil
 }
 
 // postToLeader asynchronously runs f on the loop of the group's local leader. f is skipped if there

@@ -9,7 +9,7 @@ import (
 // IsolatedReplica identifies a local replica that has had no contact with a leader for some time.
 // The replica may have been removed from its group while it was offline. It cannot confirm this
 // with its known peers, because they may have been removed too, and the current leader may not be
-// among them.
+// among them. The leader of a superseded generation does not count as a leader.
 type IsolatedReplica struct {
 	Group  uint32
 	RaftID uint64
@@ -41,7 +41,7 @@ func (h *Host) NotifyIfRemoved(ctx context.Context, isolated IsolatedReplica) er
 func (l *loop) isolatedReplicas() []IsolatedReplica {
 	var out []IsolatedReplica
 	for _, r := range l.replicas {
-		if !r.isLeader() && l.tick-r.leaderContactTick >= 3*uint64(l.cfg.ElectionTicks) {
+		if !r.isLeader() && l.tick-r.leaderContactTick >= 3*uint64(l.cfg.ElectionTicks) || l.host.isSuperseded(r.group, r.hard.term) {
 			out = append(out, IsolatedReplica{r.group, r.id, l.drive.ID})
 		}
 	}

@@ -47,6 +47,17 @@ func (l *loop) dropReplica(r *replica, reason string) {
 	l.deleteReplicaState(r.group, r.id)
 }
 
+// onRemovalNotice drops r if m reports its removal. r may be nil.
+func (l *loop) onRemovalNotice(r *replica, m *Message) {
+	if r == nil || r.id != m.Gone || m.Generation < generation(r.hard.term) {
+		return
+	}
+	if r.isLeader() && m.Generation > generation(r.hard.term) {
+		l.cfg.Logger.Error("drives that were declared lost have run a metadata group on their own; any changes that they accepted are lost", "group", r.group, "drive", l.drive.ID)
+	}
+	l.dropReplica(r, "removed from the group")
+}
+
 // stopReplica stops a replica and fails its pending requests. It does not delete any data.
 func (l *loop) stopReplica(r *replica) {
 	if r.isLeader() {
@@ -131,6 +142,9 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 		return nil
 	}
 	if old != nil {
+		if generation(m.Raft.GetTerm()) < generation(old.hard.term) {
+			return nil
+		}
 		l.dropReplica(old, "replaced by a new replica")
 	}
 	if h, ok := l.halted[m.Group]; ok {

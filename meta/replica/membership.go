@@ -81,7 +81,7 @@ func (l *loop) announceMembership(r *replica) {
 	}
 	state.unannounced = false
 	for raftID, drive := range r.pendingRemovals {
-		l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID})
+		l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID, Generation: generation(r.hard.term)})
 	}
 	clear(r.pendingRemovals) // if a notification is lost, the isolated replica check triggers another
 }

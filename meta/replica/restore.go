@@ -21,13 +21,10 @@ import (
 //     and votes for placeholders of the other voters (see forcequorum.go). All earlier raft IDs count
 //     as removed, so no old replica can rejoin.
 
-const (
-	// RollbackIndexJump and rollbackRaftIDJump skip the indexes and raft IDs that the group may have
-	// used after the source was written. Indexes serve as revisions and as the sequence numbers of
-	// versions and events, so they must not repeat.
-	RollbackIndexJump  = 1 << 36
-	rollbackRaftIDJump = 1 << 16
-)
+// RollbackIndexJump skips the indexes that the group may have used after the source was written.
+// Indexes serve as revisions and as the sequence numbers of versions and events, so they must not
+// repeat.
+const RollbackIndexJump = 1 << 36
 
 // RestoreRequest specifies how to restore a group.
 type RestoreRequest struct {
@@ -127,7 +124,7 @@ func rollbackConfig(old *groupConfig, first id.Drive, maxRaftID uint64) *groupCo
 			drives = append(drives, d)
 		}
 	}
-	return newConfig(max(old.next, maxRaftID)+rollbackRaftIDJump, drives)
+	return newConfig(max(old.next, maxRaftID)+forcedRaftIDJump, drives)
 }
 
 // rollBack replaces the group's replica on this drive, if any, with the first voter of config. After

@@ -19,6 +19,8 @@ type Message struct {
 	// Gone, if not zero, is the raft ID of a replica on the receiving drive that was permanently
 	// removed from the group. Exactly one of Gone, Raft and Control is set.
 	Gone uint64
+	// Generation is set together with Gone. It is the sender's generation; see forcequorum.go.
+	Generation uint16
 	// Raft is a Raft protocol message.
 	Raft *pb.Message
 	// Control is a control message, which is handled outside Raft.

@@ -43,10 +43,11 @@
 // run holds consecutive messages between the same two drives:
 //
 //	run      destination drive ID (16) | source drive ID (16) | count u16 × message
-//	message  flags u8 | group u32 | [removed raft ID u64] | [length u32 | Raft message]
+//	message  flags u8 | group u32 | [removal notice u64] | [length u32 | Raft message]
 //
 //	flag 1   the recipient is a learner
-//	flag 2   the removed raft ID is present: that replica was permanently removed from the group
+//	flag 2   the removal notice is present: the raft ID of a permanently removed replica in the low
+//	         48 bits, and the sender's generation in the high 16 bits
 //	flag 4   the Raft message is present: a raftpb.Message, which may encode a control message
 //
 // The channel "Calls" carries requests from storage nodes and front nodes. Responses may arrive in

@@ -53,7 +53,7 @@ func TestMessageRoundTrip(t *testing.T) {
 	lost := replica.Message{Group: 4, From: id.Drive{1}, To: id.Drive{2}, Control: &replica.Control{Kind: replica.ReplicaLost, From: 1, To: 2}}
 	in := []replica.Message{
 		heartbeat(1, 1, 2), appendMessage(2, 1, 2, bytes.Repeat([]byte("d"), 5000)), heartbeat(3, 3, 2), learner, lost,
-		{Group: 5, From: id.Drive{1}, To: id.Drive{9}, Gone: 12},
+		{Group: 5, From: id.Drive{1}, To: id.Drive{9}, Gone: 12, Generation: 3},
 	}
 	frame := encodeFrame(t, in)
 	out, err := decodeMessages(nil, frame)

@@ -3,22 +3,45 @@ package wire
 import (
 	"context"
 	"encoding/binary"
+	"slices"
+	"time"
 
 	"holdfast/internal/wait"
 	"holdfast/meta/replica"
 )
 
-// checkIsolatedReplicas periodically looks for local replicas that receive no messages, and checks
-// whether they have been removed from their groups. It runs until the Router is closed.
-func (r *Router) checkIsolatedReplicas() {
-	for interval := r.cfg.IsolationCheckInterval; waitForChange(r.ctx, nil, wait.NextTick(interval)) == nil; {
-		ctx, cancel := context.WithTimeout(r.ctx, interval)
-		for _, isolated := range r.host.IsolatedReplicas(ctx) {
-			if !r.host.IsLeader(isolated.Group) { // if the leader is on this node, it notifies the replica directly
-				_ = r.requestRemovalNotice(ctx, isolated) // fails if there is no leader; retried on the next tick
-			}
+// watchIsolatedReplicas calls checkIsolatedReplicas periodically, and whenever a node comes or goes.
+// It runs until the Router is closed.
+func (r *Router) watchIsolatedReplicas() {
+	var checked []Node
+	for next := (time.Time{}); r.ctx.Err() == nil; {
+		changed, nodes := r.cfg.Peers.Changed(), r.cfg.Peers.Nodes()
+		if !slices.Equal(nodes, checked) || time.Until(next) <= 0 {
+			r.checkIsolatedReplicas()
+			checked, next = nodes, time.Now().Add(wait.NextTick(r.cfg.IsolationCheckInterval))
 		}
-		cancel()
+		_ = waitForChange(r.ctx, changed, time.Until(next))
+	}
+}
+
+// checkIsolatedReplicas checks whether the local replicas that have no contact with their group's
+// leader have been removed. It first asks all nodes for their leaders, because replicas that an
+// operator declared lost may follow a leader of their own.
+func (r *Router) checkIsolatedReplicas() {
+	r.fetchAllHints()
+	for g := range r.routes {
+		var term uint64
+		if l := r.routes[g].leader.Load(); l != nil {
+			term = l.term
+		}
+		r.host.SetRemoteTerm(uint32(g), term)
+	}
+	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.IsolationCheckInterval)
+	defer cancel()
+	for _, isolated := range r.host.IsolatedReplicas(ctx) {
+		if !r.host.IsLeader(isolated.Group) { // if the leader is on this node, it notifies the replica directly
+			_ = r.requestRemovalNotice(ctx, isolated) // fails if there is no leader; retried on the next tick
+		}
 	}
 }
 

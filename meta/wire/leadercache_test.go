@@ -1,10 +1,13 @@
 package wire
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"holdfast/internal/id"
+	"holdfast/meta/replica"
 )
 
 // fakePeers is a Peers that signals a single change.
@@ -12,13 +15,13 @@ type fakePeers struct {
 	nopPeers
 	nodes   []Node
 	changed chan struct{}
-	asked   atomic.Bool
+	done    atomic.Bool // set before changed is closed
 }
 
 func (p *fakePeers) Nodes() []Node { return p.nodes }
 
 func (p *fakePeers) Changed() <-chan struct{} {
-	if p.asked.Swap(true) {
+	if p.done.Load() {
 		return nil
 	}
 	return p.changed
@@ -32,8 +35,15 @@ func (emptyHost) LeaderChanged() <-chan struct{}      { return nil }
 func (emptyHost) LeaderHint(uint32) (id.Drive, bool)  { return id.Drive{}, false }
 func (emptyHost) IsLeader(uint32) bool                { return false }
 func (emptyHost) LeaderState(uint32) (uint64, uint64) { return 0, 0 }
+func (emptyHost) SetRemoteTerm(uint32, uint64)        {}
+
+func (emptyHost) IsolatedReplicas(context.Context) []replica.IsolatedReplica { return nil }
 
 func TestLeadersOnDeadNodesAreInvalidated(t *testing.T) {
+	synctest.Test(t, testLeadersOnDeadNodesAreInvalidated)
+}
+
+func testLeadersOnDeadNodesAreInvalidated(t *testing.T) {
 	peers := &fakePeers{
 		nodes:   []Node{{Address: "a", Alive: true}, {Address: "b", Alive: false}},
 		changed: make(chan struct{}),
@@ -47,7 +57,9 @@ func TestLeadersOnDeadNodesAreInvalidated(t *testing.T) {
 		r.routes[g].leader.Store(&leader{address: address, confirmed: true})
 		r.clientFor(address)
 	}
+	synctest.Wait()
 	changed := r.LeaderChanged()
+	peers.done.Store(true)
 	close(peers.changed)
 	<-changed
 	if r.routes[0].leader.Load() == nil || r.routes[1].leader.Load() != nil || r.routes[2].leader.Load() != nil {

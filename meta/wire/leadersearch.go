@@ -116,6 +116,7 @@ func (r *Router) searchLeaders(ctx context.Context, minInterval time.Duration) b
 		}
 		running = make(chan struct{})
 		s.running = running
+		r.counts.searches.Add(1)
 		go func() {
 			r.fetchAllHints()
 			s.mu.Lock()
@@ -136,7 +137,6 @@ func (r *Router) searchLeaders(ctx context.Context, minInterval time.Duration) b
 // fetchAllHints requests leader hints from all nodes, and waits up to searchTimeout for the healthy
 // nodes to respond.
 func (r *Router) fetchAllHints() {
-	r.counts.searches.Add(1)
 	nodes := r.cfg.Peers.Nodes()
 	answered := make(chan struct{}, len(nodes))
 	awaited := 0

@@ -28,6 +28,9 @@ const (
 	// maxRunLen is the maximum number of messages in a run. A run is a sequence of messages with the
 	// same source and destination drives, which are encoded once in a shared header.
 	maxRunLen = math.MaxUint16
+	// raftIDBits is the width of the raft ID in a removal notice. The remaining bits hold the
+	// generation. Releases up to 0.4.0 ignore a notice in which they are not zero.
+	raftIDBits = 48
 )
 
 // Message flags.
@@ -81,7 +84,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 	}
 	e.buf = binary.LittleEndian.AppendUint32(append(e.buf, flags), m.Group)
 	if m.Gone != 0 {
-		e.buf = binary.LittleEndian.AppendUint64(e.buf, m.Gone)
+		e.buf = binary.LittleEndian.AppendUint64(e.buf, m.Gone|uint64(m.Generation)<<raftIDBits)
 	}
 	if raft != nil {
 		at := len(e.buf)
@@ -127,7 +130,8 @@ func (d *decoder) readMessage(m *replica.Message) error {
 	m.Group = d.Uint32()
 	m.Learner = flags&flagLearner != 0
 	if flags&flagGone != 0 {
-		m.Gone = d.Uint64()
+		gone := d.Uint64()
+		m.Gone, m.Generation = gone&(1<<raftIDBits-1), uint16(gone>>raftIDBits)
 	}
 	var raw []byte
 	if flags&flagRaft != 0 {

@@ -75,7 +75,7 @@ func NewRouter(cfg Config, host Host) (*Router, error) {
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	r.background.Go(r.watchChanges)
-	r.background.Go(r.checkIsolatedReplicas)
+	r.background.Go(r.watchIsolatedReplicas)
 	return r, nil
 }
 

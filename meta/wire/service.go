@@ -37,6 +37,7 @@ type Host interface {
 	Status(ctx context.Context) replica.Status
 	Sources(ctx context.Context) []replica.DriveSources
 	Restore(ctx context.Context, request replica.RestoreRequest) error
+	SetRemoteTerm(group uint32, term uint64)
 	IsolatedReplicas(ctx context.Context) []replica.IsolatedReplica
 	NotifyIfRemoved(ctx context.Context, isolated replica.IsolatedReplica) error
 }

@@ -1,0 +1,118 @@
+package replica_test
+
+import (
+	"errors"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"holdfast/internal/id"
+	"holdfast/meta/replica"
+)
+
+// newRevivedSim returns a group of five voters on as many hosts. Hosts 2 to 4 are down, and a quorum
+// has been forced without them.
+func newRevivedSim(t *testing.T) *sim {
+	s := newSim(t, 1, 5, 5, 1)
+	s.putKeys(1, 5)
+	s.waitEqual(1)
+	for i := 2; i < 5; i++ {
+		s.crash(i)
+	}
+	time.Sleep(30 * time.Second)
+	s.forceQuorum(1, false)
+	s.putKeys(1, 10)
+	time.Sleep(30 * time.Second)
+	return s
+}
+
+// A quorum of the lost members replaces the survivors, because they do not respond.
+func TestOldGenerationCannotRemoveSurvivors(t *testing.T) {
+	const nextRaftID, oldTerm = 6, 9 // in the old generation
+	for name, message := range map[string]func(survivor uint64) replica.Message{
+		"removal notice": func(survivor uint64) replica.Message { return replica.Message{Gone: survivor} },
+		"new learner": func(uint64) replica.Message {
+			heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(3)), To: new(uint64(nextRaftID)), Term: new(uint64(oldTerm))}
+			return replica.Message{Learner: true, Raft: heartbeat}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := newRevivedSim(t)
+				for i := range 2 {
+					replicas := func() []replica.ReplicaStatus { return s.host(i).Status(t.Context()).Groups[1].Replicas }
+					survivor := replicas()[0].RaftID
+					m := message(survivor)
+					m.Group, m.From, m.To = 1, s.drives[2].ID, s.drives[i].ID
+					s.host(i).Deliver([]replica.Message{m})
+					time.Sleep(time.Second)
+					if now := replicas(); len(now) != 1 || now[0].RaftID != survivor {
+						t.Fatalf("host %d has the replicas %+v, want replica %d", i, now, survivor)
+					}
+				}
+			})
+		})
+	}
+}
+
+// The lost members assign raft IDs from 6 on if they add a member.
+func TestGenerationsUseDifferentRaftIDs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRevivedSim(t)
+		members := s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1].Members
+		if members = slices.DeleteFunc(members, func(m replica.MemberStatus) bool { return m.RaftID < 1000 }); len(members) != 3 {
+			t.Errorf("members with a high raft ID: %+v, want the three placeholders", members)
+		}
+	})
+}
+
+func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newSim(t, 1, 3, 3, 1)
+		s.putKeys(1, 5)
+		h := s.host(s.waitForLeader(1))
+		for _, test := range []struct {
+			remoteTerm uint64
+			want       error
+		}{{1000, nil}, {1 << 20, replica.ErrNotLeader}, {0, nil}} {
+			h.SetRemoteTerm(1, test.remoteTerm)
+			if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand("k", "v"))); !errors.Is(err, test.want) {
+				t.Errorf("remote term %d: Propose = %v, want %v", test.remoteTerm, err, test.want)
+			}
+		}
+	})
+}
+
+// A server restarts with two drives that were declared lost, and they hold their election before the
+// survivor does.
+func TestLostDrivesOfSameHostDoNotLead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newMultiDriveSim(t, 1, 1, 3, 3, 1)
+		s.putKeys(1, 5)
+		s.waitEqual(1)
+		survivor, lost := s.drives[2], []id.Drive{s.drives[0].ID, s.drives[1].ID}
+		if err := errors.Join(s.host(0).RemoveDrive(lost[0]), s.host(0).RemoveDrive(lost[1])); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(30 * time.Second)
+		if err := s.host(0).ForceQuorum(t.Context(), 1, survivor.ID, lost); err != nil {
+			t.Fatal(err)
+		}
+		s.putKeys(1, 10)
+		s.crash(0)
+		s.start(0)
+		for range 200 {
+			if term := s.host(0).Term(1); term != 0 && term < 1<<20 {
+				t.Fatalf("a lost replica leads in term %d", term)
+			}
+			time.Sleep(50 * time.Millisecond)
+		}
+		s.checkKeys(10)
+		if left := s.host(0).Status(t.Context()).Groups[1].Replicas; len(left) != 1 || left[0].Drive != survivor.ID {
+			t.Errorf("replicas: %+v, want only the survivor", left)
+		}
+	})
+}
