@@ -47,16 +47,28 @@ func (h *Host) SetRemoteTerm(group uint32, term uint64) {
 	}
 }
 
-// isSuperseded reports whether a local replica or a remote leader of the group belongs to a newer
-// generation than term.
-func (h *Host) isSuperseded(group uint32, term uint64) bool {
-	newest := h.groups[group].remoteTerm.Load()
+// isSupersededRemotely reports whether a remote leader of the group belongs to a newer generation
+// than term.
+func (h *Host) isSupersededRemotely(group uint32, term uint64) bool {
+	return generation(term) < generation(h.groups[group].remoteTerm.Load())
+}
+
+// isSupersededLocally reports whether a local replica of the group belongs to a newer generation
+// than term. It ignores replicas without state, which an interrupted rollback can leave behind.
+func (h *Host) isSupersededLocally(group uint32, term uint64) bool {
 	for _, l := range h.allLoops() {
-		if r := l.runningReplica(group); r != nil {
-			newest = max(newest, r.term.Load())
+		if r := l.runningReplica(group); r != nil && r.applied.Load() > 0 && generation(term) < generation(r.term.Load()) {
+			return true
 		}
 	}
-	return generation(term) < generation(newest)
+	return false
+}
+
+// isFromOldGeneration reports whether m was sent by a stranger of an older generation. A replica
+// without state does not know that the sender was removed, and its response would raise the sender's
+// term into the new generation. A refill has the initial term, and so is exempt.
+func (r *replica) isFromOldGeneration(m *pb.Message) bool {
+	return generation(m.GetTerm()) < generation(r.hard.term) && !r.config.isMember(m.GetFrom()) && m.GetType() != pb.MsgSnap
 }
 
 // ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost

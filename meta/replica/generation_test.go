@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/replica"
 )
 
@@ -20,6 +21,7 @@ func newRevivedSim(t *testing.T) *sim {
 	s.putKeys(1, 5)
 	s.waitEqual(1)
 	for i := 2; i < 5; i++ {
+		s.drives[i].KV.Flush(t.Context(), s.drives[i].KV.Begin(false).Version())
 		s.crash(i)
 	}
 	time.Sleep(30 * time.Second)
@@ -58,6 +60,66 @@ func TestOldGenerationCannotRemoveSurvivors(t *testing.T) {
 	}
 }
 
+// hasReplicas reports whether any of the hosts has a replica of group 1.
+func (s *sim) hasReplicas(hosts ...int) bool {
+	return slices.ContainsFunc(hosts, func(i int) bool { return len(s.host(i).Status(s.t.Context()).Groups[1].Replicas) > 0 })
+}
+
+func TestLostMembersOfOldReleaseAreRemoved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRevivedSim(t)
+		s.oldRelease.Store(true)
+		for i := 2; i < 5; i++ {
+			s.start(i)
+		}
+		s.waitUntil("the lost members are dropped", time.Minute, func() bool { return !s.hasReplicas(2, 3, 4) })
+	})
+}
+
+// The lost members reach only a survivor that has no state, and so does not know that they were removed.
+func TestLostMembersDoNotAdoptNewGeneration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRevivedSim(t)
+		s.forceLogTruncation(1)
+		lead := s.waitForLeader(1)
+		s.isolate(lead)
+		s.wipeKV(1-lead, time.Millisecond)
+		for i := 2; i < 5; i++ {
+			s.start(i)
+		}
+		time.Sleep(10 * time.Second)
+		for i := 2; i < 5; i++ {
+			if term := s.host(i).Status(t.Context()).Groups[1].Replicas[0].Term; term >= 1<<20 {
+				t.Errorf("the lost member on host %d has term %d", i, term)
+			}
+		}
+	})
+}
+
+// The copy predates a forced quorum, so the rollback does not know its terms and raft IDs.
+func TestRollbackSupersedesForcedQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newRevivedSim(t)
+		forced := s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1]
+		s.crash(0)
+		s.crash(1)
+		s.drives[2].Disk, s.cfg.Logger = replicatest.NewDisk(), testLogger(t) // the missing log is expected
+		s.start(2)
+		for _, source := range s.host(2).Sources(t.Context())[0].Sources {
+			if source.Group != 1 {
+				continue
+			}
+			if err := s.host(2).Restore(t.Context(), replica.RestoreRequest{Source: source, MaxRaftID: 5}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		now, last := s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1], forced.Members[len(forced.Members)-1]
+		if now.Term>>20 <= forced.Term>>20 || now.Members[0].RaftID <= last.RaftID {
+			t.Errorf("term %d and raft ID %d follow term %d and raft ID %d", now.Term, now.Members[0].RaftID, forced.Term, last.RaftID)
+		}
+	})
+}
+
 // The lost members assign raft IDs from 6 on if they add a member.
 func TestGenerationsUseDifferentRaftIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -73,6 +135,14 @@ func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSim(t, 1, 3, 3, 1)
 		s.putKeys(1, 5)
+		old := s.waitForLeader(1)
+		for i := range 3 {
+			s.host(i).SetRemoteTerm(1, 1<<20)
+		}
+		s.crash(old)
+		time.Sleep(10 * time.Second) // the next leader is elected while it is superseded
+		s.host((old+1)%3).SetRemoteTerm(1, 0)
+		s.host((old+2)%3).SetRemoteTerm(1, 0)
 		h := s.host(s.waitForLeader(1))
 		for _, test := range []struct {
 			remoteTerm uint64

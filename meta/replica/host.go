@@ -153,7 +153,7 @@ func (h *Host) LeaderChanged() <-chan struct{} {
 }
 
 func (h *Host) setLeader(l *loop, r *replica) {
-	if h.isSuperseded(r.group, r.hard.term) {
+	if h.isSupersededLocally(r.group, r.hard.term) {
 		return
 	}
 	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.term, config: r.config}
@@ -238,8 +238,7 @@ func (h *Host) localLeader(group uint32) *leadership {
 	if int(group) >= len(h.groups) {
 		return nil
 	}
-	g := &h.groups[group]
-	if lead := g.leader.Load(); lead != nil && generation(lead.term) >= generation(g.remoteTerm.Load()) {
+	if lead := h.groups[group].leader.Load(); lead != nil && !h.isSupersededRemotely(group, lead.term) {
 		return lead
 	}
 	return nil

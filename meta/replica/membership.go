@@ -81,7 +81,11 @@ func (l *loop) announceMembership(r *replica) {
 	}
 	state.unannounced = false
 	for raftID, drive := range r.pendingRemovals {
-		l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID, Generation: generation(r.hard.term)})
+		notice := Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID}
+		l.out.add(notice) // the only form that releases up to 0.4.0 understand
+		if notice.Generation = generation(r.hard.term); notice.Generation > 0 {
+			l.out.add(notice)
+		}
 	}
 	clear(r.pendingRemovals) // if a notification is lost, the isolated replica check triggers another
 }

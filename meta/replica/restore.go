@@ -26,6 +26,10 @@ import (
 // repeat.
 const RollbackIndexJump = 1 << 36
 
+// rollbackTermJump and rollbackRaftIDJump skip the terms and raft IDs of any forced quorums after the
+// source was written.
+const rollbackTermJump, rollbackRaftIDJump = 64 * forcedTermJump, 1 << 32
+
 // RestoreRequest specifies how to restore a group.
 type RestoreRequest struct {
 	Source Source
@@ -92,7 +96,7 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 		return l.host.transport.Stream(ctx, SnapshotHeader{Group: s.Group, From: s.Drive, To: request.Target, Message: m}, nextChunk)
 	}
 	staged := &stagedRange{l.newRangeID(), entryID{
-		max(stream.at.index, request.MaxIndex) + RollbackIndexJump, max(stream.at.term, request.MaxTerm) + forcedTermJump,
+		max(stream.at.index, request.MaxIndex) + RollbackIndexJump, max(stream.at.term, request.MaxTerm) + rollbackTermJump,
 	}}
 	if err := l.stageSnapshot(ctx, SnapshotHeader{Group: s.Group}, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
@@ -124,7 +128,7 @@ func rollbackConfig(old *groupConfig, first id.Drive, maxRaftID uint64) *groupCo
 			drives = append(drives, d)
 		}
 	}
-	return newConfig(max(old.next, maxRaftID)+forcedRaftIDJump, drives)
+	return newConfig(max(old.next, maxRaftID)+rollbackRaftIDJump, drives)
 }
 
 // rollBack replaces the group's replica on this drive, if any, with the first voter of config. After

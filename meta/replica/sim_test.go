@@ -45,6 +45,7 @@ type sim struct {
 	extraLatency func(from, to int) time.Duration
 	// dropLearnerMessages makes the network drop all messages to learners.
 	dropLearnerMessages atomic.Bool
+	oldRelease          atomic.Bool // drops the removal notices that releases up to 0.4.0 ignore
 
 	leaders leaderWatch
 	moved   int
@@ -209,6 +210,7 @@ func (st simTransport) Send(msgs []replica.Message) {
 		to := st.index(m.To)
 		s.mu.Lock()
 		lost := s.cut[[2]int{st.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.dropLearnerMessages.Load()
+		lost = lost || m.Generation > 0 && s.oldRelease.Load()
 		twice := s.loss > 0 && s.rng.Float64() < s.loss
 		var delay [2]time.Duration
 		if s.delay > 0 {

@@ -29,19 +29,25 @@ func (r *Router) watchIsolatedReplicas() {
 // operator declared lost may follow a leader of their own.
 func (r *Router) checkIsolatedReplicas() {
 	r.fetchAllHints()
-	for g := range r.routes {
-		var term uint64
-		if l := r.routes[g].leader.Load(); l != nil {
-			term = l.term
-		}
-		r.host.SetRemoteTerm(uint32(g), term)
-	}
+	r.publishRemoteTerms() // also needed if no node has responded
 	ctx, cancel := context.WithTimeout(r.ctx, r.cfg.IsolationCheckInterval)
 	defer cancel()
 	for _, isolated := range r.host.IsolatedReplicas(ctx) {
 		if !r.host.IsLeader(isolated.Group) { // if the leader is on this node, it notifies the replica directly
 			_ = r.requestRemovalNotice(ctx, isolated) // fails if there is no leader; retried on the next tick
 		}
+	}
+}
+
+// publishRemoteTerms passes the terms of the cached leaders to the Host. It omits removed nodes,
+// because the cluster may have continued without a recovery that was forced on such a node.
+func (r *Router) publishRemoteTerms() {
+	for g := range r.routes {
+		var term uint64
+		if l := r.routes[g].leader.Load(); l != nil && !r.isRemoved(l.address) {
+			term = l.term
+		}
+		r.host.SetRemoteTerm(uint32(g), term)
 	}
 }
 

@@ -179,8 +179,7 @@ func (r *Router) fetchHints(peer *peerClient) {
 // to be the leader and its term is not outdated. This is because nodes that an operator marked as
 // lost may have formed a separate quorum in an earlier term.
 func (r *Router) applyHints(address string, hints []hint) {
-	removed := slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
-	changed := false
+	removed, changed := r.isRemoved(address), false
 	for g := range min(len(hints), len(r.routes)) {
 		s := &r.routes[g]
 		l := s.leader.Load()
@@ -200,9 +199,14 @@ func (r *Router) applyHints(address string, hints []hint) {
 			}
 		}
 	}
+	r.publishRemoteTerms()
 	if changed {
 		r.signalChanged()
 	}
+}
+
+func (r *Router) isRemoved(address string) bool {
+	return slices.ContainsFunc(r.cfg.Peers.Nodes(), func(n Node) bool { return n.Address == address && n.Removed })
 }
 
 // waitForChange blocks until the changed channel is closed, the timeout elapses, or ctx is done. It
