@@ -47,6 +47,10 @@ func (h *Host) SetRemoteTerm(group uint32, term uint64) {
 	}
 }
 
+func (l *loop) isSuperseded(r *replica) bool {
+	return l.host.isSupersededRemotely(r.group, r.hard.term) || l.host.isSupersededLocally(r.group, r.hard.term)
+}
+
 // isSupersededRemotely reports whether a remote leader of the group belongs to a newer generation
 // than term.
 func (h *Host) isSupersededRemotely(group uint32, term uint64) bool {

@@ -152,6 +152,9 @@ func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
 			if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand("k", "v"))); !errors.Is(err, test.want) {
 				t.Errorf("remote term %d: Propose = %v, want %v", test.remoteTerm, err, test.want)
 			}
+			if g := h.Status(t.Context()).Groups[1]; g.Leader.IsZero() != (test.want != nil) {
+				t.Errorf("remote term %d: the status has the leader %s", test.remoteTerm, g.Leader)
+			}
 		}
 	})
 }

@@ -41,8 +41,7 @@ func (h *Host) NotifyIfRemoved(ctx context.Context, isolated IsolatedReplica) er
 func (l *loop) isolatedReplicas() []IsolatedReplica {
 	var out []IsolatedReplica
 	for _, r := range l.replicas {
-		superseded := l.host.isSupersededRemotely(r.group, r.hard.term) || l.host.isSupersededLocally(r.group, r.hard.term)
-		if superseded || !r.isLeader() && l.tick-r.leaderContactTick >= 3*uint64(l.cfg.ElectionTicks) {
+		if l.isSuperseded(r) || !r.isLeader() && l.tick-r.leaderContactTick >= 3*uint64(l.cfg.ElectionTicks) {
 			out = append(out, IsolatedReplica{r.group, r.id, l.drive.ID})
 		}
 	}
