@@ -101,7 +101,7 @@ func (o *openedDrive) hasAbandonedReplica(status *Status) bool {
 			continue
 		}
 		g := &status.Groups[group]
-		forced := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Term > old.hard.term+forcedTermJump/2 })
+		forced := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return generation(r.Term) > generation(old.hard.term) })
 		member := slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.RaftID == old.raftID && !m.Abandoned })
 		if forced && !member {
 			return true

@@ -29,14 +29,15 @@ import (
 //
 // The lost members may come back together and form a quorum of the old configuration. Each recovery
 // therefore starts a new generation of terms and raft IDs. An older generation cannot remove or
-// replace the replicas of a newer one, and stops serving once its host learns of the newer one.
+// replace the running replicas of a newer one, and stops serving once its host learns of it.
 
 // A recovery raises the term by forcedTermJump and skips forcedRaftIDJump raft IDs. The jumps exceed
 // any term and raft ID that the lost members reach on their own, so that the recovered group regards
 // every member that they add as removed.
 const forcedTermJump, forcedRaftIDJump = 1 << 20, 1 << 16
 
-// generation returns the generation of a term, which increases with every recovery.
+// generation returns the generation that contains term. A recovery starts a later generation than
+// that of the replica or copy from which it recovers.
 func generation(term uint64) uint16 { return uint16(term / forcedTermJump) }
 
 // SetRemoteTerm records the term of the group's newest known leader on another host, or 0 if there
@@ -47,6 +48,7 @@ func (h *Host) SetRemoteTerm(group uint32, term uint64) {
 	}
 }
 
+// isSuperseded reports whether the host knows of a newer generation than that of r.
 func (l *loop) isSuperseded(r *replica) bool {
 	return l.host.isSupersededRemotely(r.group, r.hard.term) || l.host.isSupersededLocally(r.group, r.hard.term)
 }
@@ -68,9 +70,9 @@ func (h *Host) isSupersededLocally(group uint32, term uint64) bool {
 	return false
 }
 
-// isFromOldGeneration reports whether m was sent by a stranger of an older generation. A replica
+// isFromOldGeneration reports whether m comes from a non-member in an older generation. A replica
 // without state does not know that the sender was removed, and its response would raise the sender's
-// term into the new generation. A refill has the initial term, and so is exempt.
+// term into the new generation. Snapshots are exempt, because a refill has the initial term.
 func (r *replica) isFromOldGeneration(m *pb.Message) bool {
 	return generation(m.GetTerm()) < generation(r.hard.term) && !r.config.isMember(m.GetFrom()) && m.GetType() != pb.MsgSnap
 }

@@ -159,7 +159,7 @@ func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
 	})
 }
 
-// A server restarts with two drives that were declared lost, and they hold their election before the
+// A server restarts with two drives that were declared lost. Their replicas campaign before the
 // survivor does.
 func TestLostDrivesOfSameHostDoNotLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

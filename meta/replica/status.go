@@ -250,7 +250,8 @@ func runOnLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
 func (l *loop) groupStatuses() (statuses []GroupStatus) {
 	for group, r := range l.replicas {
 		g := GroupStatus{Group: group}
-		if r.lead != raft.None && l.isSuperseded(r) { // its quorum must not hide the loss of the newer one
+		// Report a superseded quorum as failed, or it would hide a loss of quorum in the newer generation.
+		if r.lead != raft.None && l.isSuperseded(r) {
 			g.Replicas = []ReplicaStatus{{Drive: l.drive.ID, RaftID: r.id, Failed: ErrAbandoned.Error()}}
 			statuses = append(statuses, g)
 			continue

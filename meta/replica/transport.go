@@ -19,7 +19,8 @@ type Message struct {
 	// Gone, if not zero, is the raft ID of a replica on the receiving drive that was permanently
 	// removed from the group. Exactly one of Gone, Raft and Control is set.
 	Gone uint64
-	// Generation is set together with Gone. It is the sender's generation; see forcequorum.go.
+	// Generation is the generation of the sender of Gone (see forcequorum.go). It is zero in the copy
+	// that is sent for releases up to 0.4.0.
 	Generation uint16
 	// Raft is a Raft protocol message.
 	Raft *pb.Message

@@ -10,7 +10,7 @@ import (
 	"holdfast/meta/replica"
 )
 
-// watchIsolatedReplicas calls checkIsolatedReplicas periodically, and whenever a node comes or goes.
+// watchIsolatedReplicas calls checkIsolatedReplicas periodically and when the nodes change.
 // It runs until the Router is closed.
 func (r *Router) watchIsolatedReplicas() {
 	var checked []Node
@@ -40,7 +40,7 @@ func (r *Router) checkIsolatedReplicas() {
 }
 
 // publishRemoteTerms passes the terms of the cached leaders to the Host. It omits removed nodes,
-// because the cluster may have continued without a recovery that was forced on such a node.
+// because their generation must not supersede a group that has continued without them.
 func (r *Router) publishRemoteTerms() {
 	for g := range r.routes {
 		var term uint64

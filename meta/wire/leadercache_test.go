@@ -140,6 +140,37 @@ func TestRemovedNodeIsTrustedOnlyAsLatestLeader(t *testing.T) {
 	}
 }
 
+// termHost records the remote term of group 0.
+type termHost struct {
+	emptyHost
+	term atomic.Uint64
+}
+
+func (h *termHost) SetRemoteTerm(group uint32, term uint64) {
+	if group == 0 {
+		h.term.Store(term)
+	}
+}
+
+func TestRemovedNodeDoesNotSupersedeLocalLeader(t *testing.T) {
+	const term = 1 << 20
+	for removed, want := range map[bool]uint64{false: term, true: 0} {
+		synctest.Test(t, func(t *testing.T) {
+			host, nodes := &termHost{}, []Node{{Address: "a", Alive: true, Removed: removed}}
+			r, err := NewRouter(Config{Dialer: nopDialer{}, Peers: driveAddressPeers{nodes: nodes}}, host)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Close()
+			synctest.Wait()
+			r.applyHints("a", []hint{{kind: hintLeader, leaderState: leaderState{term, 1}}})
+			if got := host.term.Load(); got != want {
+				t.Errorf("removed = %v: remote term = %d, want %d", removed, got, want)
+			}
+		})
+	}
+}
+
 // driveAddressPeers maps each drive to a node whose address is the first byte of the drive ID.
 type driveAddressPeers struct {
 	nopPeers
