@@ -141,12 +141,18 @@ const (
 	// RetainedEvents is the level at which an acknowledgment can remove delivered events from an outbox
 	// while older events stay in it.
 	RetainedEvents Level = 5
+	// PolicyDialects is the level at which a bucket policy can be stored with MinIO's meaning, so that
+	// it applies only to anonymous requests.
+	PolicyDialects Level = 6
+	// DirectoryUUIDs is the level at which the users and groups of an LDAP directory are identified by
+	// their UUIDs.
+	DirectoryUUIDs Level = 6
 )
 
 // The range of levels that this program supports.
 const (
 	minLevel = Base
-	maxLevel = KeyFences
+	maxLevel = PolicyDialects
 )
 
 // Range is an inclusive range of protocol levels.
