@@ -27,7 +27,7 @@ import (
 )
 
 // Version is the release version. A -dev suffix indicates that the release is still in development.
-const Version = "0.5.0-dev"
+const Version = "0.6.0-dev"
 
 // revisionLen is the number of commit hash digits in a version string.
 const revisionLen = 12

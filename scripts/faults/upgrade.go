@@ -19,9 +19,9 @@ import (
 	"holdfast/scripts/faults/report"
 )
 
-// previousRelease is the commit of release 0.4.0, the latest release. The upgrade scenarios start
+// previousRelease is the commit of release 0.5.0, the latest release. The upgrade scenarios start
 // from this commit.
-const previousRelease = "594e99a9"
+const previousRelease = "8094b8c7"
 
 // upgradeOptions holds the flags of the upgrade command.
 type upgradeOptions struct {

@@ -19,9 +19,9 @@ const (
 	pauseImage = "registry.example.com/pause:1"
 	// The images of the working tree and of the previous release.
 	currentImage  = "registry.example.com/holdfast:dev"
-	previousImage = "registry.example.com/holdfast:0.4.0"
-	// previousRelease is the commit of release 0.4.0.
-	previousRelease = "594e99a9"
+	previousImage = "registry.example.com/holdfast:0.5.0"
+	// previousRelease is the commit of release 0.5.0.
+	previousRelease = "8094b8c7"
 	// imageUser is the user and group in the Dockerfile.
 	imageUser     = 65532
 	serverPackage = "./cmd/holdfast"
