@@ -66,10 +66,11 @@ func claimConditionKeys(provider string, claims map[string][]string) map[string]
 func (s *Store) NewBearerRequest(bearer *Bearer, role *Entity, action string, extraKeys map[string][]string) *policy.Request {
 	all := map[string][]string{}
 	maps.Copy(all, extraKeys)
-	maps.Copy(all, bearer.ConditionKeys())
+	fromToken := bearer.ConditionKeys()
+	maps.Copy(all, fromToken)
 	return &policy.Request{
 		Action: action, Resource: policy.Resource{ARN: role.ARN(), BucketOwner: role.Account},
-		Principal: policy.Principal{Type: policy.Federated, ARN: bearer.Provider.ARN()}, Keys: all, Time: s.cfg.Now(),
+		Principal: policy.Principal{Type: policy.Federated, ARN: bearer.Provider.ARN(), Caveats: newCaveats(fromToken)}, Keys: all, Time: s.cfg.Now(),
 	}
 }
 

@@ -92,3 +92,25 @@ func TestOlderVersionsRejectWebIdentitySessions(t *testing.T) {
 		t.Error("token was decrypted without the web suffix")
 	}
 }
+
+// canRead reports whether the identity can read an object of the bucket "home".
+func (i *Identity) canRead(key string) bool {
+	r := policy.Request{Action: policy.GetObject, Resource: policy.Resource{Bucket: "home", Key: key}, Principal: i.Principal, Keys: i.Tags}
+	return policy.Evaluate(&r, &policy.Policies{Identity: i.Policies}).Allowed()
+}
+
+func TestClaimCannotSelectAnotherPrefix(t *testing.T) {
+	f, idp := newFixture(t), oidctest.New(t)
+	s := f.newStoreWithPolicyClaim(t, idp)
+	for _, claim := range []string{"sub", "preferred_username", "email", "name"} {
+		must[*ManagedPolicy](t)(s.CreatePolicy(t.Context(), ManagedPolicy{Account: s.FirstAccount().ID, Name: claim},
+			`{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::home/${jwt:`+claim+`}/*"}]}`))
+		for _, value := range []string{"ann", "ann/private", "*", "a?n"} {
+			_, session, err := s.NewClaimSession(t.Context(), idp.Sign(t, f.clock(), oidctest.Claims{"groups": claim, claim: value}), SessionOptions{Duration: time.Hour})
+			check(t, err)
+			if got := sessionIdentityOf(t, s, session).canRead("ann/private/x"); got != (value == "ann") {
+				t.Errorf("%s=%s: allowed is %v", claim, value, got)
+			}
+		}
+	}
+}

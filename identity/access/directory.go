@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -145,12 +146,16 @@ func (s *snapshot) setDirectoryUser(i *Identity, e *Entity, spelling string) {
 	if len(e.LDAP.Groups) > 0 {
 		tags["ldap:groups"] = e.LDAP.Groups
 	}
+	i.Caveats = newCaveats(tags)
 	maps.Copy(tags, tagConditionKeys(principalTag, e.Tags))
 	i.Tags, i.directory = tags, &directorySession{User: e.ID, UUID: e.LDAP.UUID}
 	// As in MinIO, aws:username is the same as ldap:username, unless that would expose the data of a
 	// local user.
 	if _, taken := s.tables[tableUsers].docs[documentName(e.Account, name)]; !taken {
 		i.Username = name
+	}
+	if !policy.IsPathSegment(cmp.Or(i.Username, i.Name)) {
+		i.Caveats.Unsafe = append(i.Caveats.Unsafe, "aws:username")
 	}
 }
 

@@ -87,3 +87,15 @@ func tagConditionKeys(prefix string, tags []Tag) map[string][]string {
 }
 
 const principalTag = "aws:principaltag/"
+
+// newCaveats returns the caveats for condition keys that come from a directory or a token, where users
+// may choose their own values. The keys that identify the provider are exempt.
+func newCaveats(keys map[string][]string) *policy.Caveats {
+	v := &policy.Caveats{}
+	for key, values := range keys {
+		if len(values) == 1 && !policy.IsPathSegment(values[0]) && key != "aws:federatedprovider" && key != "jwt:iss" {
+			v.Unsafe = append(v.Unsafe, key)
+		}
+	}
+	return v
+}

@@ -360,7 +360,9 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 	identity.sessionTags = map[string][]string{}
 	maps.Copy(identity.sessionTags, tagConditionKeys(principalTag, c.Tags))
 	if c.Web != nil {
-		maps.Copy(identity.sessionTags, c.Web.conditionKeys())
+		keys := c.Web.conditionKeys()
+		maps.Copy(identity.sessionTags, keys)
+		identity.Caveats = newCaveats(keys)
 	}
 	maps.Copy(identity.Tags, identity.sessionTags)
 	// A policy can revoke role sessions with a Deny statement that tests aws:TokenIssueTime. As on

@@ -208,7 +208,7 @@ const (
 // statement does not apply to the request.
 func (s *statement) match(e *env) matchGrade {
 	g := gradeEntity
-	if s.principals != nil {
+	if s.principals != nil && !s.deniesFormerID(&e.Principal) {
 		if g = s.principals.match(&e.Principal); g == gradeNone {
 			return gradeNone
 		}
@@ -232,6 +232,9 @@ func (s *statement) isConditionMet(c *condition, e *env) bool {
 	if e.readsUnknownAddress(c.reads) {
 		return !s.allow
 	}
+	if v := e.Principal.Caveats; v.affects(c) {
+		return v.isConditionMet(c, s.allow, e)
+	}
 	return e.Cache.evaluate(c, e)
 }
 
@@ -252,6 +255,8 @@ func (s *statement) matchesResource(e *env) bool {
 	if s.anyResource {
 		return true
 	}
+	e.hideUnsafeVariables(s.allow != s.notResource)
+	defer e.hideUnsafeVariables(false)
 	unresolved := false
 	for i := range s.resources {
 		match, resolved := s.resources[i].matches(e)

@@ -97,6 +97,8 @@ type Principal struct {
 	Name       string // the user name (aws:username), or a service name such as LogDelivery
 	Username   string // replaces Name as the value of aws:username, unless it is empty
 	ID         string // aws:userid: the unique ID for a user, the account ID for a root user, or ROLEID:SESSION
+	// Caveats is nil unless the principal comes from a directory or a token.
+	Caveats *Caveats
 }
 
 // env holds a request and the values derived from it during evaluation.
@@ -108,6 +110,7 @@ type env struct {
 	derivedValue [1]string // backs the slice that lookupKey returns for derived keys
 	// ignoreWildcards restricts Allow statements to the actions that they name.
 	ignoreWildcards bool
+	hiddenVariables []string // see hideUnsafeVariables
 }
 
 func newEnv(r *Request) env {
