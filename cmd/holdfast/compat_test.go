@@ -34,6 +34,7 @@ import (
 	"holdfast/exchange/replicator"
 	"holdfast/exchange/restore"
 	"holdfast/exchange/targets"
+	"holdfast/identity/access"
 	"holdfast/internal/audit"
 	"holdfast/internal/testsupport/servertest"
 	"holdfast/internal/testsupport/slowtest"
@@ -173,6 +174,8 @@ GET audit?bucket=history&key=key&whole=true&user=root&operation=PutObject&since=
 GET lost?bucket=history&after=
 POST lost/give-up?bucket=history&cluster={cluster}
 GET metadata
+POST metadata/backup
+!GET ldap/check?user=ann
 !POST metadata/revive?code=wrong
 !POST drives/lose?drive={drive}&cluster={cluster}
 !POST nodes/lose?node=here&cluster={cluster}
@@ -259,6 +262,9 @@ usage --by-user
 audit search --bucket history --operation PutObject
 lost
 revive
+metadata backup
+jobs
+!ldap check ann
 drive list
 node list
 user create ann
@@ -363,7 +369,7 @@ target list`
 // isMeasured reports whether line describes an element of a list of measurements. Their presence
 // depends on timing, so they are recorded from their types instead.
 func isMeasured(line string) bool {
-	return strings.Contains(line, "[]") && (strings.HasPrefix(line, "GET activity ") || strings.HasPrefix(line, "speedtest "))
+	return strings.Contains(line, "[]") && (strings.HasPrefix(line, "GET activity ") || strings.HasPrefix(line, "speedtest ") || strings.HasPrefix(line, "jobs "))
 }
 
 // TestReleasedAdminResponsesAreUnchanged checks that the admin API, the JSON output of the admin
@@ -433,6 +439,8 @@ func TestReleasedAdminResponsesAreUnchanged(t *testing.T) {
 		"scheme plan": operations.SchemePlan{}, "trace event": operations.TraceEvent{}, "recent requests": operations.RecentRequests{},
 		"speedtest": diagnostics.Report{}, "bottleneck": diagnostics.Bottleneck{}, "bundle": diagnosticcmd.BundleManifest{}, "bundle files": diagnostics.NodeFiles{},
 		"key list": customerkey.List{}, "key usage page": customerkey.UsagePage{}, "key usage": keycmd.KeyUsageReport{}, "key rotate": keycmd.RotationReport{},
+		"ldap check": access.DirectoryCheck{}, "simulation": admin.SimulationResult{}, "permissions": admin.CallerPermissions{},
+		"drain plan": operations.DrainPlan{},
 	} {
 		lines = append(lines, describeJSONType("type "+name, v)...)
 	}
