@@ -66,23 +66,14 @@ func (e *Engine) queryKey(ctx context.Context, t target, q *metapb.Query) (*meta
 // exists, so the result comes from the completed version. That version must have the same ID as the
 // upload and consist of the requested parts.
 func (e *Engine) replayCompletion(ctx context.Context, t target, r CompleteRequest) (PutResult, error) {
-	upload, err := id.Parse[id.Upload](r.UploadID)
-	if err != nil {
-		return PutResult{}, errNoSuchUpload()
-	}
-	// Placements are not needed, so limit the lookup to the first part.
-	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: upload[:], PlaceTo: 1}}})
-	if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) {
-		return PutResult{}, errNoSuchUpload()
-	}
+	m, err := e.lookupCompletedUpload(ctx, t, r.UploadID)
 	if err != nil {
 		return PutResult{}, err
 	}
-	m := a.Manifest
 	same := func(p *metapb.Part, named CompletePart) bool {
 		return int(p.Number) == named.Number && p.Etag == named.ETag
 	}
-	if !m.GetMultipart() || !slices.EqualFunc(m.Parts, r.Parts, same) {
+	if !slices.EqualFunc(m.Parts, r.Parts, same) {
 		return PutResult{}, errNoSuchUpload()
 	}
 	var key *seal.ObjectKey
@@ -99,4 +90,21 @@ func (e *Engine) replayCompletion(ctx context.Context, t target, r CompleteReque
 	out := newPutResult(m, sum)
 	out.VersionID = formatCommittedVersionID(m)
 	return out, nil
+}
+
+// lookupCompletedUpload returns the version that an upload became, or kind.NoSuchUpload.
+func (e *Engine) lookupCompletedUpload(ctx context.Context, t target, uploadID string) (*metapb.Manifest, error) {
+	upload, err := id.Parse[id.Upload](uploadID)
+	if err != nil {
+		return nil, errNoSuchUpload()
+	}
+	// Placements are not needed, so limit the lookup to the first part.
+	a, err := e.queryKey(ctx, t, &metapb.Query{Op: &metapb.Query_GetVersion{GetVersion: &metapb.GetVersion{VersionId: upload[:], PlaceTo: 1}}})
+	if kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchVersion) || err == nil && !a.Manifest.GetMultipart() {
+		return nil, errNoSuchUpload()
+	}
+	if err != nil {
+		return nil, err
+	}
+	return a.Manifest, nil
 }

@@ -92,6 +92,19 @@ func (e *Engine) lookupClientUpload(ctx context.Context, bucket, key, uploadID s
 	return t, u, parts, err
 }
 
+// UploadEncryption returns the server-managed encryption of an upload, and reports whether it uses
+// SSE-C instead. It also finds a completed upload, because a client may repeat the completion.
+func (e *Engine) UploadEncryption(ctx context.Context, bucket, key, uploadID string) (seal.SSE, bool, error) {
+	t, u, _, err := e.lookupClientUpload(ctx, bucket, key, uploadID, false)
+	env := u.GetEnvelope()
+	if kind.Is(err, kind.NoSuchUpload) {
+		var m *metapb.Manifest
+		m, err = e.lookupCompletedUpload(ctx, t, uploadID)
+		env = m.GetEnvelope()
+	}
+	return sseFromEnvelope(env), isSSEC(env), err
+}
+
 // PutPart stores a part. If the same part number is uploaded more than once, the last upload wins.
 func (e *Engine) PutPart(ctx context.Context, r PartRequest) (PartInfo, error) {
 	info, _, err := e.putPart(ctx, r, nil)

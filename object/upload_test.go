@@ -199,3 +199,23 @@ func TestUploadsOfOneKeyAreListedByTime(t *testing.T) {
 		t.Errorf("got order\n%q\nwant\n%q", listed, began)
 	}
 }
+
+func TestUploadEncryptionOutlivesCompletion(t *testing.T) {
+	s := newStore(t)
+	s.enableKMS()
+	for key, mode := range encryptionModes(t) {
+		up, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: key, Customer: mode.Customer, SSE: mode.SSE})
+		must(t, err)
+		part := s.mustUploadPart(key, up.UploadID, 1, s.randomBytes(100), mode.Customer)
+		for range 2 {
+			sse, isSSEC, err := s.UploadEncryption(t.Context(), "b", key, up.UploadID)
+			if err != nil || sse.Method != mode.SSE.Method || sse.KeyID != up.SSE.KeyID || isSSEC != (mode.Customer != nil) {
+				t.Errorf("%s: got %+v, %t, %v", key, sse, isSSEC, err)
+			}
+			_, err = s.CompleteUpload(t.Context(), CompleteRequest{Bucket: "b", Key: key, UploadID: up.UploadID, Parts: []CompletePart{part}})
+			must(t, err)
+		}
+		_, _, err = s.UploadEncryption(t.Context(), "b", "another key", up.UploadID)
+		wantKind(t, err, kind.NoSuchUpload)
+	}
+}

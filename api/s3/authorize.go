@@ -63,7 +63,7 @@ func (c *call) authorize() error {
 	if first { // on reauthorization the headers may already have been sent
 		c.setAllowedActionsHeader()
 	}
-	if err := c.applyDecision(c.s.authorizer.Authorize(c.ctx, c.authzRequest())); err != nil && !c.mayPutIgnoredACL() {
+	if err := c.applyDecision(c.decideOperation()); err != nil && !c.mayPutIgnoredACL() {
 		return err
 	}
 	return c.rejectIfImporting()

@@ -50,6 +50,7 @@ type call struct {
 	authorized bool
 
 	recordedKeys map[string][]string // condition keys of an earlier request; see CheckReplication
+	uploadKeys   *encryptionKeys     // set if the request continues a multipart upload
 
 	keys         params.Encryption
 	cachedBucket *object.BucketInfo  // result of bucketInfo

@@ -8,6 +8,7 @@ import (
 	"holdfast/api/s3/listing"
 	"holdfast/object"
 	"holdfast/proto/metapb"
+	"holdfast/seal"
 )
 
 // Engine is the storage interface that the handlers use. *object.Engine implements it.
@@ -38,6 +39,7 @@ type objectStore interface {
 // uploadStore manages multipart uploads.
 type uploadStore interface {
 	CreateUpload(ctx context.Context, r object.CreateUploadRequest) (object.UploadInfo, error)
+	UploadEncryption(ctx context.Context, bucket, key, uploadID string) (sse seal.SSE, isSSEC bool, err error)
 	PutPart(ctx context.Context, r object.PartRequest) (object.PartInfo, error)
 	CopyPart(ctx context.Context, r object.PartCopyRequest) (object.PartInfo, error)
 	ListParts(ctx context.Context, r object.ListPartsRequest) (object.PartsPage, error)

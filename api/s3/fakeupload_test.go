@@ -22,7 +22,7 @@ func (f *fakeEngine) CreateUpload(_ context.Context, r object.CreateUploadReques
 	}
 	u := &fakeUpload{parts: map[int]*fakeObject{}, customer: f.recordKey(r.Customer), Attributes: r.Attributes}
 	u.UploadInfo = object.UploadInfo{Bucket: r.Bucket, Key: r.Key, UploadID: fmt.Sprintf("%032x", len(f.uploads)+1), Initiated: f.now(),
-		Sealed: r.Customer != nil, ChecksumAlgorithm: r.ChecksumAlgorithm, ChecksumType: r.ChecksumType}
+		Sealed: r.Customer != nil, SSE: r.SSE, ChecksumAlgorithm: r.ChecksumAlgorithm, ChecksumType: r.ChecksumType}
 	f.uploads[u.UploadID] = u
 	return u.UploadInfo, nil
 }
@@ -42,6 +42,19 @@ func (f *fakeEngine) findUpload(bucket, key, id string, c *seal.CustomerKey, nee
 		return nil, kind.New(kind.SSECPartMismatch, "other key")
 	}
 	return u, nil
+}
+
+func (f *fakeEngine) UploadEncryption(_ context.Context, bucket, key, id string) (seal.SSE, bool, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err := f.recordCall("UploadEncryption"); err != nil {
+		return seal.SSE{}, false, err
+	}
+	u, err := f.findUpload(bucket, key, id, nil, false)
+	if err != nil {
+		return seal.SSE{}, false, err
+	}
+	return u.SSE, u.Sealed, nil
 }
 
 func (f *fakeEngine) PutPart(_ context.Context, r object.PartRequest) (object.PartInfo, error) {

@@ -35,6 +35,11 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 		if c.route.op == opUpdateEncryption && (header == params.HeaderSSE || header == params.HeaderSSE+"-Aws-Kms-Key-Id") {
 			return c.updateEncryptionConditionKey(key)
 		}
+		if c.uploadKeys != nil {
+			if values, ok := c.uploadKeys.lookup(header); ok {
+				return values
+			}
+		}
 		return c.r.Header[header]
 	}
 	if tag, ok := strings.CutPrefix(key, authz.ExistingTagPrefix); ok {

@@ -74,6 +74,16 @@ func (n Names) ARN(name string) string {
 	return "arn:aws:kms:" + n.Region + ":" + n.Account + ":key/" + name
 }
 
+// KeyIDs returns every key ID that ParseKeyID resolves to name.
+func (n Names) KeyIDs(name string) []string {
+	arn := n.ARN(name)
+	ids := []string{arn, name, "key/" + name, "alias/" + name, strings.Replace(arn, ":key/", ":alias/", 1)}
+	if name == cmp.Or(n.Default, KeyDefault) {
+		ids = append(ids, "")
+	}
+	return ids
+}
+
 // IsValidName reports whether name is a valid master key name. A name has 1 to 128 characters,
 // which may be letters, digits, '-', '_', '.' or '/'. It must start and end with a letter or digit.
 // Dots and slashes must not be adjacent to other dots or slashes. The prefixes "key/" and "alias/"
