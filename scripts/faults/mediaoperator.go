@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -23,10 +26,12 @@ const (
 	maxCrashesPerNode = 3
 	// mediaRecoveryTimeout is how long redundancy may take to return, before limit.Relaxed.
 	mediaRecoveryTimeout = 2 * time.Minute
+	// goCrashStatus is the exit status of a Go program after a panic or a fatal error.
+	goCrashStatus = 2
 )
 
 // mediaOperator performs the only two actions that a disk fault may require: it restarts a process
-// that has crashed, and remounts a file system that has shut down.
+// that has crashed in a mapped table, and remounts a file system that has shut down.
 type mediaOperator struct {
 	fleet             *fleet
 	drives            []mediaDrive
@@ -56,25 +61,56 @@ func (o *mediaOperator) supervise(ctx context.Context, task func(context.Context
 	return group.Wait()
 }
 
-func (o *mediaOperator) restartCrashed() (err error) {
+func (o *mediaOperator) restartCrashed() error {
 	for _, m := range o.fleet.members {
-		if !m.isRunning() {
-			o.recordCrash(m)
-			err = errors.Join(err, m.launch())
+		if m.isRunning() {
+			continue
+		}
+		if err := o.recordCrash(m, false); err != nil {
+			return err
+		}
+		if err := m.launch(); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
-func (o *mediaOperator) recordCrash(m *member) {
-	const goCrashStatus = 2
-	o.crashes++
-	reason, _, _ := strings.Cut(crashOutput(m.logPath()), "\n")
-	if m.cmd.ProcessState.ExitCode() != goCrashStatus {
-		tail := strings.TrimSpace(tailFile(m.logPath(), 300))
-		reason = tail[strings.LastIndexByte(tail, '\n')+1:]
+// recordCrash counts the exit of a node's process, and returns an error unless a disk fault explains
+// it. stopping specifies whether the operator requested the exit.
+func (o *mediaOperator) recordCrash(m *member, stopping bool) error {
+	log, err := os.ReadFile(m.logPath())
+	if err != nil {
+		return err
 	}
-	fmt.Printf("  %s exited (%s): %s\n", m.host.Name, m.cmd.ProcessState, reason)
+	state := m.cmd.ProcessState
+	if !stopping || state.ExitCode() == goCrashStatus {
+		o.crashes++
+	}
+	reason, ok := explainExit(state.ExitCode(), string(log[m.logStart:]), stopping)
+	if !ok {
+		return fmt.Errorf("%s exited (%s), and the cause is not a fault in a mapped table:\n%s", m.host.Name, state, crashOutput(m.logPath()))
+	}
+	fmt.Printf("  %s exited (%s): %s\n", m.host.Name, state, reason)
+	return nil
+}
+
+// explainExit returns the reason for a server's exit, and reports whether a disk fault may cause it.
+// The only acceptable crash is SIGBUS while Badger accesses a mapped table (see package kv). A server
+// may also return an error if it has to open or close a failed drive.
+func explainExit(status int, output string, stopping bool) (reason string, ok bool) {
+	switch status {
+	case 1:
+		reason = regexp.MustCompile(`(?m)^holdfast: .*`).FindString(output)
+		return reason, reason != "" && (stopping || !strings.Contains(output, `"msg":"ready"`))
+	case goCrashStatus:
+		_, trace, _ := strings.Cut(output, "[signal SIGBUS")
+		_, trace, _ = strings.Cut(trace, "\ngoroutine ")
+		faulting, _, _ := strings.Cut(trace, "\n\n")
+		frame := regexp.MustCompile(`badger/v4(/table|\.\(\*levelsController\))\.[A-Za-z(].*`).FindString(faulting)
+		return "SIGBUS in " + frame, frame != ""
+	}
+	return "", false
 }
 
 // remountFailed remounts the file systems that have shut down. Their nodes are stopped meanwhile,
@@ -88,18 +124,19 @@ func (o *mediaOperator) remountFailed() error {
 			o.remounts++
 		}
 	}
-	for m := range failed {
-		if m.checkCrash() != nil {
-			o.recordCrash(m)
-		}
-	}
+	var recording sync.Mutex
 	return o.fleet.forEachNode(func(m *member) error {
 		if len(failed[m]) == 0 {
 			return nil
 		}
-		// The server may report that it could not close the drive, but it must exit without a kill.
-		if err := m.stop(); err != nil && !m.cmd.ProcessState.Exited() {
-			return err
+		stopping := m.isRunning()
+		if stopErr := m.stop(); stopErr != nil {
+			recording.Lock()
+			err := o.recordCrash(m, stopping)
+			recording.Unlock()
+			if err != nil {
+				return errors.Join(stopErr, err)
+			}
 		}
 		for _, d := range failed[m] {
 			if err := d.Remount(); err != nil {

@@ -39,6 +39,7 @@ type member struct {
 	cmd          *exec.Cmd
 	done         chan struct{} // closed when the process has exited
 	exitExpected bool          // the process was killed or stopped on purpose
+	logStart     int64         // offset of the current process's output in the log
 }
 
 const (
@@ -62,6 +63,9 @@ func (m *member) launch() error {
 		return err
 	}
 	defer log.Close()
+	if m.logStart, err = log.Seek(0, io.SeekEnd); err != nil {
+		return err
+	}
 	args := []string{
 		"server", "--address", m.address(), "--peer-address", m.host.IP + ":9001", "--gossip-address", m.host.IP + ":9002",
 		"--advertise", m.host.IP, "--node-name", m.host.Name, "--cluster-secret-file", m.fleet.secretFile, "--metrics-token-file", m.fleet.tokenFile,
