@@ -188,7 +188,7 @@ func (p *plantedBug) edits() []sourceEdit {
 }
 
 // plantsMain injects each bug through a build overlay, which leaves the source files unchanged, and
-// checks that its test catches it.
+// checks that its test catches it. As a control, the same test must first pass without the bug.
 func plantsMain(args []string) error {
 	fs := flag.NewFlagSet("plants", flag.ExitOnError)
 	only := fs.String("only", "", "plant only bugs whose name contains one of these comma-separated words")
@@ -203,7 +203,7 @@ func plantsMain(args []string) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	caught, tried := 0, 0
+	caught, tried, controls := 0, 0, controlResults{}
 	for i, p := range plantedBugs {
 		if *few && i%4 != time.Now().Hour()%4 {
 			continue
@@ -211,13 +211,13 @@ func plantsMain(args []string) error {
 		if *only != "" && !containsAny(p.name, strings.Split(*only, ",")) {
 			continue
 		}
-		if why := p.probeRequirements(); why != nil {
+		if why := p.probeRequirements(); why != nil && os.Getenv(report.EnvMustRun) != "1" {
 			fmt.Printf("SKIPPED %-58s %v\n", p.name, why)
 			continue
 		}
 		tried++
 		began := time.Now()
-		by, err := p.runDetectingTest(ctx, dir)
+		by, err := p.detect(ctx, dir, controls)
 		if err != nil {
 			fmt.Printf("MISSED  %-58s %v\n", p.name, err)
 			continue
@@ -232,13 +232,37 @@ func plantsMain(args []string) error {
 	return nil
 }
 
-// runDetectingTest runs the bug's tests with the bug injected, and returns the name of the first
-// test that fails.
-func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, error) {
+// controlResults caches the outcome of each package and test without a bug, because several bugs
+// share a test.
+type controlResults map[[2]string]error
+
+// detect returns the name of a test that passes without the bug and fails with it.
+func (p *plantedBug) detect(ctx context.Context, dir string, controls controlResults) (string, error) {
+	key := [2]string{p.pkg, p.test}
+	if _, done := controls[key]; !done {
+		failed, err := p.runTests(ctx, dir, "")
+		if failed != "" {
+			err = errors.New(failed)
+		}
+		controls[key] = err
+	}
+	if err := controls[key]; err != nil {
+		return "", fmt.Errorf("the test fails even without the bug: %w", err)
+	}
 	overlay, err := p.writeOverlay(dir)
 	if err != nil {
 		return "", err
 	}
+	failed, err := p.runTests(ctx, dir, overlay)
+	if err == nil && failed == "" {
+		err = errors.New("all tests passed despite the injected bug")
+	}
+	return failed, err
+}
+
+// runTests runs the bug's tests with a build overlay, which may be empty. It returns the name of the
+// first test that fails, or an empty string if all pass.
+func (p *plantedBug) runTests(ctx context.Context, dir, overlay string) (string, error) {
 	if p.pkg == harnessPkg {
 		return p.runHarnessTest(ctx, dir, overlay)
 	}
@@ -260,7 +284,7 @@ func (p *plantedBug) runDetectingTest(ctx context.Context, dir string) (string, 
 	if err != nil {
 		return "", fmt.Errorf("go test exited with an error but reported no test failure: %w\n%s", err, out[:min(len(out), 1500)])
 	}
-	return "", errors.New("all tests passed despite the injected bug")
+	return "", nil
 }
 
 // writeOverlay writes the edited sources and an overlay file for the go command to dir, and returns
@@ -305,8 +329,8 @@ func (p *plantedBug) probeRequirements() error {
 	return nil
 }
 
-// runHarnessTest builds the server with the bug and runs this harness against it. It returns an
-// error unless the harness reports a failure.
+// runHarnessTest builds the server with the overlay and runs this harness against it. Its results
+// are the same as for runTests.
 func (p *plantedBug) runHarnessTest(ctx context.Context, dir, overlay string) (string, error) {
 	binary := filepath.Join(dir, "holdfast")
 	if err := buildServer(ctx, binary, "-overlay="+overlay); err != nil {
@@ -317,9 +341,12 @@ func (p *plantedBug) runHarnessTest(ctx context.Context, dir, overlay string) (s
 		return "", err
 	}
 	out, err := exec.CommandContext(ctx, self, append(strings.Fields(p.test), "--holdfast", binary)...).CombinedOutput()
+	if err == nil {
+		return "", nil
+	}
 	_, why, found := strings.Cut(string(out), report.FailedPrefix)
-	if err == nil || !found {
-		return "", fmt.Errorf("%s did not fail (%v)", p.test, err)
+	if !found {
+		return "", fmt.Errorf("%s exited with an error but reported no failure: %w", p.test, err)
 	}
 	why, _, _ = strings.Cut(why, "\n")
 	return p.test + " (" + strings.TrimSpace(why) + ")", nil
