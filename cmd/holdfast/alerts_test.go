@@ -70,10 +70,7 @@ func nodeSeries(series, node string) string {
 func TestAlertsFire(t *testing.T) {
 	slowtest.Integration(t)
 	if _, err := exec.LookPath("promtool"); err != nil {
-		if os.Getenv("CI_MUST_RUN") != "" {
-			t.Fatal(err)
-		}
-		t.Skip("promtool is not installed: it is part of Prometheus")
+		slowtest.Unavailable(t, "promtool is not installed: it is part of Prometheus")
 	}
 	rules, err := filepath.Abs("../../deploy/prometheus/alerts.yaml")
 	if err != nil {

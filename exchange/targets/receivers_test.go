@@ -29,6 +29,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"holdfast/internal/testsupport/ports"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/proto/metapb"
 )
 
@@ -54,7 +55,7 @@ func freePort(t *testing.T) string {
 func runServer(t *testing.T, port string, env []string, name string, args ...string) {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil {
-		t.Skipf("%s is not installed", name)
+		slowtest.Unavailable(t, "%s is not installed", name)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	cmd := exec.CommandContext(ctx, name, args...)
@@ -71,7 +72,7 @@ func runServer(t *testing.T, port string, env []string, name string, args ...str
 	ended := make(chan struct{})
 	go func() { defer close(ended); _ = cmd.Wait() }()
 	t.Cleanup(func() { cancel(); <-ended })
-	for range 600 {
+	for range 6000 { // RabbitMQ can take minutes to start on a busy machine
 		if conn, err := net.Dial("tcp", "127.0.0.1:"+port); err == nil {
 			conn.Close()
 			return
@@ -195,7 +196,7 @@ func consume(t *testing.T, brokers, topic string, n int) (all []string) {
 func runRabbitMQ(t *testing.T) (port string, eval func(string)) {
 	t.Helper()
 	if os.Getenv("HOLDFAST_TEST_RABBITMQ") == "" {
-		t.Skip("RabbitMQ takes ten seconds to start: set HOLDFAST_TEST_RABBITMQ=1 to test with it")
+		t.Skip("RabbitMQ takes ten seconds to start: run make rabbitmq")
 	}
 	dir, names, control := t.TempDir(), freePort(t), freePort(t)
 	port = freePort(t)

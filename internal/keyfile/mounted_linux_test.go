@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"holdfast/internal/keyfile"
+	"holdfast/internal/testsupport/slowtest"
 )
 
 func createWithMode(t *testing.T, dir string, mode fs.FileMode) string {
@@ -32,15 +33,15 @@ func checkAccepted(t *testing.T, path string, want bool) {
 func TestReadAcceptsContainerSecrets(t *testing.T) {
 	runtime.LockOSThread() // never unlocked, so the mount namespace ends with the test
 	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		t.Skip("mounting requires root: ", err)
+		slowtest.Unavailable(t, "mounting requires root: %v", err)
 	}
 	dir := t.TempDir()
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
-		t.Skip("cannot isolate mounts: ", err)
+		slowtest.Unavailable(t, "cannot isolate mounts: %v", err)
 	}
 	for _, target := range []string{dir, "/run"} {
 		if err := unix.Mount("tmpfs", target, "tmpfs", 0, ""); err != nil {
-			t.Skip("cannot mount: ", err)
+			slowtest.Unavailable(t, "cannot mount: %v", err)
 		}
 		defer func() { _ = unix.Unmount(target, unix.MNT_DETACH) }()
 	}

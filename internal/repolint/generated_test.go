@@ -1,3 +1,5 @@
+//go:build integration
+
 package repolint
 
 import (
@@ -9,15 +11,19 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // TestGeneratedCodeIsUpToDate regenerates the .pb.go files and compares them, ignoring the
-// generator versions.
+// generator versions. It builds the version of protoc-gen-go that go.mod selects.
 func TestGeneratedCodeIsUpToDate(t *testing.T) {
-	for _, tool := range []string{"protoc", "protoc-gen-go"} {
-		if _, err := exec.LookPath(tool); err != nil {
-			t.Skipf("%s is not installed", tool)
-		}
+	if _, err := exec.LookPath("protoc"); err != nil {
+		slowtest.Unavailable(t, "protoc is not installed")
+	}
+	plugin := filepath.Join(t.TempDir(), "protoc-gen-go")
+	if out, err := exec.Command("go", "build", "-o", plugin, "google.golang.org/protobuf/cmd/protoc-gen-go").CombinedOutput(); err != nil {
+		t.Fatalf("build protoc-gen-go: %v\n%s", err, out)
 	}
 	versions := regexp.MustCompile(`(?m)^//.*protoc(-gen-go)? +v.*$`)
 	checked := 0
@@ -27,7 +33,7 @@ func TestGeneratedCodeIsUpToDate(t *testing.T) {
 		}
 		checked++
 		into := t.TempDir()
-		cmd := exec.Command("protoc", "--proto_path=.", "--go_out="+into, "--go_opt=paths=source_relative", path.Base(f))
+		cmd := exec.Command("protoc", "--plugin="+plugin, "--proto_path=.", "--go_out="+into, "--go_opt=paths=source_relative", path.Base(f))
 		cmd.Dir = filepath.Join(repoRoot(t), path.Dir(f))
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("protoc %s: %v\n%s", f, err, out)

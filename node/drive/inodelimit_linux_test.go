@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"testing"
+
+	"holdfast/internal/testsupport/slowtest"
 )
 
 // ext4 with -T largefile has one inode per MiB, like this file system.
@@ -16,7 +18,7 @@ func TestUnusedInodesDoNotLimitFreeSpace(t *testing.T) {
 	}
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "nr_inodes=1024,size=1g"); err != nil {
-		t.Skip("cannot mount tmpfs:", err)
+		slowtest.Unavailable(t, "cannot mount tmpfs: %v", err)
 	}
 	t.Cleanup(func() { check(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	cfg := testConfig(filepath.Join(dir, "drive"))

@@ -29,7 +29,7 @@ func TestInodeExhaustionIsTreatedAsFull(t *testing.T) {
 	}
 	dir := t.TempDir()
 	if err := syscall.Mount("tmpfs", dir, "tmpfs", 0, "nr_inodes=3000,size=1g"); err != nil {
-		t.Skip("cannot mount tmpfs:", err)
+		slowtest.Unavailable(t, "cannot mount tmpfs: %v", err)
 	}
 	t.Cleanup(func() { check(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	cfg := testConfig(filepath.Join(dir, "drive"))
@@ -87,7 +87,7 @@ func runInMountNamespace(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	switch {
 	case err != nil && len(out) == 0:
-		t.Skip("cannot create a namespace:", err)
+		slowtest.Unavailable(t, "cannot create a namespace: %v", err)
 	case err != nil:
 		t.Errorf("%v\n%s", err, out)
 	case strings.Contains(string(out), "--- SKIP"):

@@ -81,7 +81,7 @@ func newLoopFS(t *testing.T) *loopFS {
 	t.Helper()
 	f := &loopFS{image: filepath.Join(t.TempDir(), "image"), dir: t.TempDir()}
 	if os.Getuid() != 0 {
-		t.Skip("needs root: power cuts are not tested")
+		slowtest.Unavailable(t, "needs root: power cuts are not tested")
 	}
 	image, err := os.Create(f.image)
 	if err != nil {
@@ -92,10 +92,10 @@ func newLoopFS(t *testing.T) *loopFS {
 	}
 	image.Close()
 	if out, err := exec.Command("mkfs.ext4", "-q", "-F", f.image).CombinedOutput(); err != nil {
-		t.Skipf("cannot create an ext4 file system; power cuts are not tested: %v %s", err, out)
+		slowtest.Unavailable(t, "cannot create an ext4 file system; power cuts are not tested: %v %s", err, out)
 	}
 	if out, err := exec.Command("mount", "-o", "loop", f.image, f.dir).CombinedOutput(); err != nil {
-		t.Skipf("cannot mount a loop device; power cuts are not tested: %v %s", err, out)
+		slowtest.Unavailable(t, "cannot mount a loop device; power cuts are not tested: %v %s", err, out)
 	}
 	f.unmount(t)
 	return f
@@ -126,7 +126,7 @@ func (f *loopFS) cutPower(t *testing.T) {
 	flag := uint32(noLogFlush)
 	_, _, errno := syscall.Syscall(syscall.SYS_IOCTL, dir.Fd(), ext4Shutdown, uintptr(unsafe.Pointer(&flag)))
 	if errno != 0 {
-		t.Skipf("cannot shut down ext4; power cuts are not tested: %v", errno)
+		slowtest.Unavailable(t, "cannot shut down ext4; power cuts are not tested: %v", errno)
 	}
 }
 

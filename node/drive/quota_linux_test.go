@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"holdfast/internal/kind"
+	"holdfast/internal/testsupport/slowtest"
 	"holdfast/node"
 	"holdfast/scripts/faults/disk"
 )
@@ -18,7 +19,7 @@ func btrfsDrive(t *testing.T) (*disk.Btrfs, Config) {
 	t.Helper()
 	b, err := disk.MakeBtrfs(filepath.Join(t.TempDir(), "btrfs"), 2<<30)
 	if err != nil {
-		t.Skip("cannot create a btrfs file system:", err)
+		slowtest.Unavailable(t, "cannot create a btrfs file system: %v", err)
 	}
 	t.Cleanup(func() { check(t, b.Unmount()) })
 	cfg := testConfig(filepath.Join(b.Subvolume, "drive"))

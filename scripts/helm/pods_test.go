@@ -57,7 +57,7 @@ func skipReason(programs ...string) string {
 func newPods(t *testing.T, r *release) *pods {
 	t.Helper()
 	if reason := skipReason("ip", "curl", "unshare", "hostname"); reason != "" {
-		if os.Getenv("HOLDFAST_MUST_RUN") == "1" { // set in CI
+		if os.Getenv("CI_MUST_RUN") == "1" { // set in CI
 			t.Fatal(reason)
 		}
 		t.Skip(reason)

@@ -38,6 +38,16 @@ func Integration(t testing.TB) {
 	}
 }
 
+// Unavailable skips a test because this machine lacks a program or a privilege. With CI_MUST_RUN=1,
+// it fails the test instead, so that CI cannot lose coverage unnoticed.
+func Unavailable(t testing.TB, format string, args ...any) {
+	t.Helper()
+	if os.Getenv("CI_MUST_RUN") == "1" {
+		t.Fatalf("cannot skip with CI_MUST_RUN=1: "+format, args...)
+	}
+	t.Skipf(format, args...)
+}
+
 // hasIntegrationTag reports whether the program was built with -tags integration. It reads the build
 // information, because a build constraint would make each tier recompile all tests that import this
 // package.
