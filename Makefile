@@ -9,21 +9,21 @@ NFPM_VERSION := v2.45.2
 NFPM := $(CACHE)/nfpm-$(NFPM_VERSION)/nfpm
 
 # The packages with the most shared state. The race detector is too slow to run on all of them in
-# CI: `make race RACE=./...` takes about 20 minutes longer.
-RACE := ./node/server ./erasure/fanout ./object ./cluster/repair ./meta/wire ./internal/rpc/... ./cluster/outbox
+# CI, so check-long does that. The slowest packages come first.
+RACE := ./meta/replica ./node/drive/... ./node/server ./erasure/fanout ./object ./cluster/repair ./meta/wire ./internal/rpc/... ./cluster/outbox
 
 # Each test of these packages starts whole servers, so check runs only those with concurrent changes
-# under the race detector. check-long runs all of them.
+# under the race detector.
 RACE_SERVERS := ./exchange/importer ./exchange/replicator
-RACE_SERVER_TESTS ?= Concurren|Converges|During
+RACE_SERVER_TESTS := Concurren|Converges|During
 
 # The packages in scripts, which ./... omits (see go.mod), except those with a module of their own.
 SCRIPTS = $(filter-out ./scripts/helm/ ./scripts/clients/signin/ ./scripts/faults/testdata/%,$(addprefix ./,$(sort $(dir $(shell git ls-files 'scripts/*.go')))))
 
 # Binaries that are shipped or run in containers are static. Everything else uses Go's default, and
 # so shares the build cache with a plain `go test`.
-build helm compose dist dist-check dist-reproduce: export CGO_ENABLED := 0
-race: export CGO_ENABLED := 1
+build helm compose compose-upgrade dist dist-check dist-reproduce: export CGO_ENABLED := 0
+race race-all: export CGO_ENABLED := 1
 
 # lint already runs vet, and test binaries need no debug information.
 check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
@@ -32,17 +32,17 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
 
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
-check: PARTS := fmt lint vulns console test integration race clients faults media receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits race faults media-long sites sites-upgrade sites-sse-c rolling cluster-all power refill ssd grow seeds plants helm dist-check compose minio-image
+check: PARTS := fmt lint vulns console test integration race clients minio-diff faults media receivers bytes walk worst cluster sites rescue rolling
+check-long: PARTS := limits race-all rabbitmq vault firefox clients-all faults media-long sites sites-upgrade sites-sse-c rolling old-drives \
+	cluster-all cluster-long power refill ssd grow seeds fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
 check-long: export TEST_LIMITS := 1
-check-long: export RACE_SERVER_TESTS = .
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
 check: export RAPID_SEED := 1
@@ -50,7 +50,7 @@ check: export RAPID_SEED := 1
 # These parts spend much of their time waiting, so check runs JOBS of them concurrently, longest
 # first, after the others. Each prints its output when it ends.
 JOBS := 4
-check: CONCURRENT := clients rolling faults worst sites cluster walk bytes media receivers rescue
+check: CONCURRENT := clients minio-diff rolling faults worst sites cluster walk bytes media receivers rescue
 
 check check-long:
 	@$(call run-parts,$(filter-out $(CONCURRENT),$(PARTS)),-j1)
@@ -85,8 +85,27 @@ limits:
 
 # The race detector is too slow for the limits that check-long enforces.
 race:
-	TEST_LIMITS= go test -race -short -tags integration -parallel 4 $(RACE)
+	TEST_LIMITS= go test -race -short -tags integration -parallel 4 -timeout 30m $(RACE)
 	TEST_LIMITS= go test -race -short -tags integration -parallel 4 -run '$(RACE_SERVER_TESTS)' $(RACE_SERVERS)
+
+race-all:
+	TEST_LIMITS= go test -race -tags integration -p 1 -parallel 4 -timeout 3h ./... $(SCRIPTS)
+
+# Sends events to a real RabbitMQ.
+rabbitmq:
+	HOLDFAST_TEST_RABBITMQ=1 go test -tags integration ./exchange/targets
+
+# Tests the KMS client against a real Vault.
+vault:
+	HOLDFAST_TEST_VAULT=vault scripts/able conda scripts/conda vault go test -count 1 ./seal/kms/vault
+
+# Runs all console tests in Firefox. make integration runs them in Chromium.
+firefox:
+	TEST_BROWSER=firefox go test -tags integration -timeout 1h ./api/console
+
+# Runs each fuzz target briefly. go test runs only their seed inputs.
+fuzz:
+	go run ./scripts/faults fuzz
 
 fmt:
 	@unformatted=$$(gofmt -l $$(git ls-files '*.go')); \
@@ -127,9 +146,18 @@ helm:
 kubernetes:
 	go run ./scripts/kubernetes $(if $(ONLY),--only $(ONLY))
 
-# Runs real S3 clients against a fresh server. Set MC=/path/to/mc to include mc.
+# Runs real S3 clients against a fresh server. clients-all adds the clients with large dependencies,
+# and repeats the default clients against a cluster.
 clients:
 	scripts/clients/run
+
+clients-all:
+	scripts/clients/run --all
+	scripts/clients/run --cluster
+
+# Runs Ceph's s3-tests from a checkout, and compares the results with the expected failures.
+s3-tests:
+	scripts/s3tests/run $(or $(S3TESTS),$(error set S3TESTS to a checkout of github.com/ceph/s3-tests))
 
 # Injects faults into a single server. For a longer run: go run ./scripts/faults kill --rounds 50
 faults:
@@ -157,13 +185,17 @@ bytes:
 	go run ./scripts/faults bytes --for 40s
 
 # Runs six storage nodes and a front node in network namespaces, with the most revealing faults.
-# cluster-all injects one fault of each kind. `go run ./scripts/faults cluster` injects all of them,
-# and takes half an hour.
+# cluster-all injects one fault of each quick kind, and cluster-long the kinds that cluster-all and
+# power omit. `go run ./scripts/faults cluster` repeats them on every node, and takes half an hour.
 cluster:
 	go run ./scripts/faults cluster --short --only damage,add
 
 cluster-all:
 	go run ./scripts/faults cluster --short
+
+cluster-long:
+	go run ./scripts/faults cluster --only 'cut n1 off,wipe n2,drives gone,amid,clock,slow disk,drain,rolling'
+	go run ./scripts/faults cluster --disks --only 'hangs for good,write fails,read fails'
 
 # Runs two clusters that replicate to each other, through a network partition and the loss of one
 # site.
@@ -182,6 +214,11 @@ sites-sse-c:
 # Kills a cluster, removes some of its drives, and rescues the objects from the remaining drives.
 rescue:
 	go run ./scripts/faults rescue --rounds 4 --changes 60
+
+# Repeats bytes and rescue on drives that the previous release wrote.
+old-drives:
+	go run ./scripts/faults bytes --for 40s --old release
+	go run ./scripts/faults rescue --rounds 4 --changes 60 --old release
 
 # Simulates power cuts, first on one node and then on all nodes simultaneously.
 power:
@@ -226,25 +263,29 @@ faults-short: faults media receivers bytes walk worst cluster-all power refill s
 sim:
 	go test -tags integration ./internal/sim -run TestClusterSurvives -bench '^$$' -timeout 0 -seeds $(or $(SEEDS),100) -seed0 $(or $(SEED0),$(shell date +%s))
 
-# make integration runs seeds 1 to 4.
+# make integration runs seeds 1 to 16.
 seeds:
-	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=5
+	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=17
 
 # Runs the long fault scenarios with new seeds each time: make faults-long HOURS=8
 faults-long:
 	scripts/faults/long $(or $(HOURS),1)
 
-# Runs five containers with docker-compose. Without --short, the script also runs a real S3 client.
+# Runs five containers with docker-compose. compose-upgrade starts them with the previous release.
 compose:
-	scripts/able docker scripts/compose/run --short
+	scripts/able docker scripts/compose/run
+
+compose-upgrade:
+	scripts/able docker scripts/compose/run --upgrade $(shell sed -n 's/^const previousRelease = //p' scripts/faults/upgrade.go)
 
 # Builds both targets of the Dockerfile, and starts typical MinIO setups with the minio target.
 minio-image:
 	scripts/able docker scripts/minio/image
 
-# Compares MinIO mode with a real MinIO. No tier includes it, because minio and mc must be on PATH.
+# Compares MinIO mode with a real MinIO.
 minio-diff:
-	scripts/minio/diff.py
+	scripts/able conda scripts/conda minio scripts/minio/diff.py
+	scripts/able conda scripts/conda minio scripts/minio/policies.py
 
 # Measures Holdfast and MinIO, and regenerates the figures in the README, the performance page and the
 # chart. It needs root and an idle machine. ONLY=wide,disks repeats these setups and keeps the other

@@ -40,4 +40,7 @@ jobs:
       - uses: actions/setup-go@v6
         with:
           go-version-file: go.mod
+      - uses: mamba-org/setup-micromamba@v2 # scripts/conda installs minio and mc with it
+        with:
+          init-shell: none
       - run: .ci/run

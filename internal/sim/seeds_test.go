@@ -37,7 +37,7 @@ func TestClusterSurvives(t *testing.T) {
 }
 
 var (
-	seeds     = flag.Uint64("seeds", 4, "number of seeds; four cover both kinds of fault injection, with and without scheme changes")
+	seeds     = flag.Uint64("seeds", 16, "number of seeds; four cover both kinds of fault injection, with and without scheme changes")
 	firstSeed = flag.Uint64("seed0", 1, "first seed")
 	// These flags help to find a bug planted by scripts/faults sooner, by selecting suitable faults
 	// and cluster shapes.

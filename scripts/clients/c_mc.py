@@ -1,5 +1,5 @@
 """Tests mc. It is a separate AGPL program that is only executed, never linked or distributed. Set
-MC=/path to use a binary other than the one that --all installs."""
+MC=/path to use a binary other than the one that scripts/conda installs."""
 
 import json
 import os
@@ -11,15 +11,13 @@ from case import Key, Managed, NotOffered, Wrong, check, check_listing, run
 from hook import SECONDS
 
 
-VERSION = "v0.0.0-20250313080218-cf909e1063a9"
-
-
-def program():
-    return os.environ.get("MC") or install.cache(f"clients-mc-{VERSION}") / "mc"
+def program() -> str:
+    return os.environ.get("MC") or str(install.conda("minio") / "bin" / "mc")
 
 
 class Client:
     name = "mc"
+    install = staticmethod(program)
 
     def __init__(self, case):
         self.c = case
@@ -29,11 +27,6 @@ class Client:
         self.root = f"hf/{case.bucket}"
         self.sse, self.encryption = self.enc("", case.key), self.encrypt("", case.key)
         self.mc("alias", "set", "hf", case.server.url, case.server.access, case.server.secret, "--api", "S3v4")
-
-    @staticmethod
-    def install():
-        if not os.path.exists(program()):
-            install.command("go", "install", f"github.com/minio/mc@{VERSION}", env={**os.environ, "GOBIN": str(program().parent)})
 
     @staticmethod
     def version():

@@ -7,6 +7,7 @@ import pathlib
 import shutil
 
 import c_rules
+import install
 from c_boto3 import connect, refused, sse
 from case import Wrong, check, run
 
@@ -51,12 +52,10 @@ class Client:
             self.env["AWS_SSE_CUSTOMER_KEY"] = case.key.b64
 
     @staticmethod
-    def program():
-        return os.environ.get("TERRAFORM") or shutil.which("terraform")
+    def program() -> str:
+        return os.environ.get("TERRAFORM") or str(install.conda("terraform") / "bin" / "terraform")
 
-    @classmethod
-    def optional(cls):
-        return not cls.program()
+    install = program
 
     @classmethod
     def version(cls):
@@ -117,7 +116,6 @@ class Rules(c_rules.Rules):
     """Tests the AWS provider. The plan must be empty after each apply."""
 
     name = "rules-terraform"
-    wanted = "terraform in the path, and TERRAFORM_PLUGINS=/path, a directory with hashicorp/aws"
 
     def __init__(self, case):
         super().__init__(case)
@@ -128,9 +126,14 @@ class Rules(c_rules.Rules):
                     "AWS_EC2_METADATA_DISABLED": "true", "AWS_CONFIG_FILE": os.devnull, "AWS_SHARED_CREDENTIALS_FILE": os.devnull, **QUIET,
                     "TF_VAR_bucket": case.bucket, "TF_VAR_target": self.target, "TF_VAR_store": self.store, "TF_VAR_role": c_rules.ROLE}
 
+    @staticmethod
+    def plugins() -> str:
+        return os.environ.get("TERRAFORM_PLUGINS") or str(install.conda("terraform") / "plugins")
+
     @classmethod
-    def optional(cls):
-        return not (Client.program() and os.environ.get("TERRAFORM_PLUGINS"))
+    def install(cls) -> None:
+        Client.install()
+        cls.plugins()
 
     @staticmethod
     def version():
@@ -146,7 +149,7 @@ class Rules(c_rules.Rules):
         check(left, 0, "status of the plan after an apply")
 
     def create(self):
-        self.terraform("init", "-no-color", "-input=false", "-plugin-dir=" + os.environ["TERRAFORM_PLUGINS"])
+        self.terraform("init", "-no-color", "-input=false", "-plugin-dir=" + self.plugins())
         self.apply(rules=False)
         self.define()
 

@@ -1,6 +1,7 @@
-"""Installs the dependencies of the `--all` clients. Registry packages go into the cache directory.
+"""Installs the dependencies of the clients. Registry packages go into the cache directory.
 Debian packages are installed system-wide, if permitted."""
 
+import functools
 import importlib
 import os
 import pathlib
@@ -13,6 +14,23 @@ HERE = pathlib.Path(__file__).resolve().parent
 
 class Missing(Exception):
     """A dependency is missing and cannot be installed."""
+
+
+class Unavailable(Missing):
+    """The installer itself is missing. The client is skipped, unless CI_MUST_RUN=1 is set."""
+
+
+def prepare(client: type) -> bool:
+    """Installs a client's dependencies. Returns False if the client is skipped."""
+    try:
+        if hasattr(client, "install"):
+            client.install()
+    except Unavailable as e:
+        if os.environ.get("CI_MUST_RUN") == "1":
+            raise
+        print(f"SKIPPED: {client.name}: {e}")
+        return False
+    return True
 
 
 def cache(name):
@@ -39,6 +57,15 @@ def debian(**packages):
         raise Missing(f"install {', '.join(missing)} first (these are Debian's names), or be root on a Debian")
     command("apt-get", "-qq", "update")
     command("apt-get", "-qq", "install", "--no-install-recommends", "--yes", *missing, env={**os.environ, "DEBIAN_FRONTEND": "noninteractive"})
+
+
+@functools.cache
+def conda(name: str) -> pathlib.Path:
+    """Installs a set of programs with scripts/conda, and returns their prefix."""
+    p = subprocess.run([HERE.parent / "conda", name], stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=1800)
+    if p.returncode != 0:
+        raise (Missing if shutil.which("micromamba") else Unavailable)(p.stderr.strip()[-600:])
+    return pathlib.Path(p.stdout.strip())
 
 
 def pinned(into, files, *install, instead=None):

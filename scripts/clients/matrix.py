@@ -39,14 +39,14 @@ import canary
 import masterkeys
 from case import BIG, SMALLER, STEPS, Case, Key, Managed, NotOffered, Payloads, Server
 from encrypted import Encrypted
-from install import Missing
+from install import Missing, prepare
 from server import Holdfast, build
 from table import Row, Table
 
 CLIENTS = (c_boto3.Client, c_awscli.Client, c_rclone.Client, c_s3cmd.Client, c_miniopy.Client, c_go.MinioGo, c_go.AWSGo, c_go.Transfer,
-           c_settings.Client, c_signin.Client, c_delta.Client, c_rules.Boto3, c_rules.AWSCLI)
+           c_settings.Client, c_signin.Client, c_delta.Client, c_rules.Boto3, c_rules.AWSCLI, c_mc.Client, c_mc.Rules)
 # These clients are slow and have large dependencies, so they run only with --all or by name.
-MORE = (c_mc.Client, c_mc.Rules, c_javascript.Client, c_java.Client, c_java.Transfer, c_signin.JavaClient, c_s3fs.Client, c_restic.Client,
+MORE = (c_javascript.Client, c_java.Client, c_java.Transfer, c_signin.JavaClient, c_s3fs.Client, c_restic.Client,
         c_parquet.DuckDB, c_parquet.Arrow, c_terraform.Client, c_terraform.Rules)
 MODES = ("plain", "SSE-C", "SSE-S3", "SSE-KMS")
 LISTED = MODES[:2]  # listings do not depend on who manages the keys
@@ -100,12 +100,9 @@ class Matrix:
 
     def install(self, client):
         """Installs the client's dependencies and returns whether it can run here."""
-        if hasattr(client, "optional") and client.optional():
-            self.notes.append(f"{client.name}: not run, it needs {getattr(client, 'wanted', f'{client.name.upper()}=/path, its binary')}")
-            return False
         try:
-            if hasattr(client, "install"):
-                client.install()
+            if not prepare(client):
+                return False
             if hasattr(client, "build"):
                 client.build(self.dir)
         except Missing as e:
@@ -225,9 +222,7 @@ class Matrix:
 
 def choose(args):
     if not args.only:
-        given = (c_mc.Client, c_mc.Rules) if os.environ.get("MC") else ()
-        given += (c_terraform.Rules,) if os.environ.get("TERRAFORM_PLUGINS") else ()
-        return CLIENTS + MORE if args.all else CLIENTS + given
+        return CLIENTS + MORE if args.all else CLIENTS
     names = args.only.split(",")
     if unknown := set(names) - {c.name for c in CLIENTS + MORE}:
         sys.exit(f"no such client: {', '.join(sorted(unknown))}")
@@ -242,8 +237,7 @@ def main():
     if args.install:
         try:
             for client in chosen:
-                if hasattr(client, "install"):
-                    client.install()
+                prepare(client)
         except Missing as e:
             sys.exit(f"{client.name}: {e}")
         return 0

@@ -90,7 +90,7 @@ var guarantees = []guarantee{
 	{"simulation", "Raft groups with simulated networks, drives and clocks never diverge or lose data.",
 		"go test -tags integration ./meta/replica -run 'TestLinearizableUnderRandomFaults|TestLinearizableUnderMovesAndFaults'", "go test -tags integration ./meta/replica -run 'TestLinearizableUnderRandomFaults|TestLinearizableUnderMovesAndFaults' -timeout 0 -seeds 100000"},
 	{"leaks", "There are no data races, and a server leaks no goroutines or file descriptors under load and faults.",
-		harnessCommand + "kill --rounds 3", "make race"},
+		harnessCommand + "kill --rounds 3", "make race-all"},
 	{"containers", "A cluster of containers stays available when one is killed, and keeps all data when all are restarted.",
 		"scripts/compose/run --short", "scripts/compose/run"},
 	{"planted-bugs", "These tests detect bugs known from other object stores when the bugs are injected into this code.",

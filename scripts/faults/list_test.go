@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -8,7 +10,10 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/scripts/faults/disk"
 	"holdfast/scripts/faults/netns"
+	"holdfast/scripts/faults/receivers"
+	"holdfast/scripts/faults/steps"
 )
 
 // TestEveryListedCommandExists checks that the tests, scenarios and make targets in guarantees
@@ -54,6 +59,33 @@ func TestEveryListedCommandExists(t *testing.T) {
 	}
 }
 
+// TestMakefileRunsEveryScenario checks that the Makefile omits no command of the harness and no kind
+// of cluster scenario.
+func TestMakefileRunsEveryScenario(t *testing.T) {
+	makefile, err := os.ReadFile("../../Makefile")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// scripts/compose/run starts compose, and the others are not tests.
+	covered := []string{"compose", "census", "--list", steps.Subcommand, disk.ServerSubcommand, receivers.KafkaSubcommand, receivers.StoreSubcommand}
+	for line := range strings.Lines(string(makefile)) {
+		if command, ok := strings.CutPrefix(line, "\t"+harnessCommand); ok {
+			words := regexp.MustCompile(`'.*'|\S+`).FindAllString(command, -1)
+			for i := range words {
+				words[i] = strings.Trim(words[i], "'")
+			}
+			covered = slices.Concat(covered, words[:1], checkHarnessCommand(t, words))
+		}
+	}
+	all := slices.Concat(slices.Collect(maps.Keys(commands)), slices.Collect(maps.Keys(serverTests)),
+		checkHarnessCommand(t, []string{"cluster"}), checkHarnessCommand(t, []string{"cluster", "--disks"}))
+	for _, name := range all {
+		if !slices.Contains(covered, name) {
+			t.Errorf("no target of the Makefile runs %q", name)
+		}
+	}
+}
+
 // TestPowerCutTestIsListed checks that commandRequirements still recognizes the power cut test.
 func TestPowerCutTestIsListed(t *testing.T) {
 	if !slices.ContainsFunc(guarantees, func(g guarantee) bool { return strings.Contains(g.short, powerCutTest) }) {
@@ -95,21 +127,21 @@ func hasMatchingTest(tests []testFunc, dirs []string, name *regexp.Regexp) bool 
 }
 
 // checkHarnessCommand checks that the subcommand exists and that each word of --only matches a
-// scenario.
-func checkHarnessCommand(t *testing.T, words []string) {
+// scenario. It returns the names of the selected cluster scenarios, without node numbers.
+func checkHarnessCommand(t *testing.T, words []string) (kinds []string) {
 	if commands[words[0]] == nil && serverTests[words[0]].play == nil {
 		t.Errorf("unknown subcommand: faults %s", words[0])
 	}
 	if words[0] != "cluster" {
-		return
+		return nil
 	}
 	var o clusterOptions
 	if err := o.parse(words[1:]); err != nil {
 		t.Errorf("%v: %v", words, err)
 	}
 	s := &scenarioRunner{clusterOptions: o, fleet: &fleet{}}
-	for range o.nodes {
-		s.fleet.members = append(s.fleet.members, &member{host: &netns.Host{Name: "n1"}})
+	for i := range o.nodes {
+		s.fleet.members = append(s.fleet.members, &member{host: &netns.Host{Name: fmt.Sprint("n", i+1)}})
 	}
 	played := s.selectedScenarios()
 	for word := range strings.SplitSeq(o.only, ",") {
@@ -121,4 +153,8 @@ func checkHarnessCommand(t *testing.T, words []string) {
 			t.Errorf("faults %v: no scenario matches %q", words, word)
 		}
 	}
+	for _, sc := range played {
+		kinds = append(kinds, regexp.MustCompile(`\d`).ReplaceAllString(sc.name, ""))
+	}
+	return kinds
 }

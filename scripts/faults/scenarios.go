@@ -16,7 +16,7 @@ type scenario struct {
 	run  func(context.Context) error
 }
 
-// shortScenarios returns the scenarios that CI runs.
+// shortScenarios returns the scenarios that --short selects.
 func (s *scenarioRunner) shortScenarios() []scenario {
 	m := s.fleet.members
 	return []scenario{

@@ -1,26 +1,63 @@
 package vault_test
 
 import (
+	"bufio"
 	"crypto/rand"
 	"io"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"holdfast/internal/secret"
+	"holdfast/internal/testsupport/ports"
 	"holdfast/seal/kms"
 	"holdfast/seal/kms/vault"
 )
 
-// TestRealVault runs the conformance checks against a real server, whose address and root token
-// come from the environment.
+// startVault runs program as an in-memory Vault server, and returns its URL and root token.
+func startVault(t *testing.T, program string) (url, token string) {
+	t.Helper()
+	address, release, err := ports.Reserve("127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(release)
+	url, token = "http://"+address, rand.Text()
+	config := filepath.Join(t.TempDir(), "vault.hcl")
+	writeFile(t, config, "disable_clustering = true") // otherwise Vault also listens on the next port
+	cmd := exec.CommandContext(t.Context(), program, "server", "-dev", "-dev-no-store-token", "-config="+config,
+		"-dev-listen-address="+address, "-dev-root-token-id="+token, "-log-level=error")
+	cmd.Stderr = t.Output()
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = cmd.Wait() })
+	for lines := bufio.NewScanner(out); lines.Scan(); {
+		if strings.Contains(lines.Text(), token) { // printed once the server is unsealed
+			return url, token
+		}
+	}
+	t.Fatal("Vault exited before it was ready")
+	return "", ""
+}
+
+// TestRealVault runs the conformance checks against a real server. HOLDFAST_TEST_VAULT is either the
+// program to start, or the URL of a server whose root token is HOLDFAST_TEST_VAULT_TOKEN.
 func TestRealVault(t *testing.T) {
 	address, token := os.Getenv("HOLDFAST_TEST_VAULT"), os.Getenv("HOLDFAST_TEST_VAULT_TOKEN")
 	if address == "" {
-		t.Skip("HOLDFAST_TEST_VAULT is not set")
+		t.Skip("HOLDFAST_TEST_VAULT is not set: run make vault")
+	}
+	if !strings.Contains(address, "://") {
+		address, token = startVault(t, address)
 	}
 	c := newTestClient(t, vault.Config{Address: address, Token: secret.NewText(token), Rand: rand.Reader, Now: time.Now, CAFile: os.Getenv("HOLDFAST_TEST_VAULT_CA")})
 	do := func(method, path, body string) string {
