@@ -43,8 +43,8 @@ SIGNATURES = "read.get read.presigned write.put write.form"
 
 # MinIO's condition keys, each with an operator, a value and the probes that vary it.
 KEYS = [
-    ("s3:x-amz-copy-source", "StringLike", "/data*", "copy write.put"),
-    ("s3:x-amz-copy-source", "StringLike", "data*", "copy"),
+    ("s3:x-amz-copy-source", "StringLike", "/data/dir/*", "copy write.put"),
+    ("s3:x-amz-copy-source", "StringLike", "data/dir/*", "copy"),
     ("s3:x-amz-metadata-directive", "StringEquals", "REPLACE", "copy.object copy.replace write.put"),
     ("s3:x-amz-server-side-encryption", "StringEquals", "AES256", WRITES),
     ("s3:x-amz-server-side-encryption-customer-algorithm", "StringEquals", "AES256", "write.sse read.get"),
@@ -193,8 +193,8 @@ def administration() -> Iterator[Policy]:
     yield Policy("admin/NotAction/allow", [statement("Allow", NotAction=["admin:*"], Resource=["*"])], probes)
     yield Policy("admin/s3-resource/deny+consoleAdmin", [statement("Deny", Action=["admin:*"])], probes, builtin="consoleAdmin")
     yield Policy("admin/any-service/deny+consoleAdmin", [statement("Deny", Action=["*"], Resource=["*"])], probes, builtin="consoleAdmin")
-    for name, condition in ("AssumeRole", None), ("DurationSeconds", {"NumericGreaterThan": {"sts:DurationSeconds": ["1000"]}}):
-        yield Policy(f"sts/{name}/deny", [ALLOW_ALL, statement("Deny", Action=["sts:AssumeRole"], Resource=None, Condition=condition)], "sts")
+    for name, condition in ("*", None), ("DurationSeconds", {"NumericGreaterThan": {"sts:DurationSeconds": ["1000"]}}):
+        yield Policy(f"sts/{name}/deny", [ALLOW_ALL, statement("Deny", Action=["sts:*"], Resource=None, Condition=condition)], "sts")
     for name in "readonly writeonly readwrite diagnostics consoleAdmin".split():
         yield Policy(f"builtin/{name}/allow", [statement("Allow", Resource=["unrelated"])], f"{S3_PROBES} admin iam", builtin=name)
 

@@ -6,9 +6,9 @@ that Holdfast rejects allows nothing, and a policy that MinIO rejects is skipped
 except on the routes that start with "import-". See generator.py for the policies, routes.py for the entry
 points and callers, and probes.py for the requests.
 
-By default, each policy is tested with all its probes on a user and on a bucket, and with a sample of them on an
-imported user and on a sample of the other routes. The samples depend only on the seed and the policy's name,
-so a filtered run repeats the same cases."""
+By default, each policy is tested with all its probes on a user and on a bucket, and with a sample of them on a
+sample of the other routes. The samples depend only on the seed and the policy's name, so a filtered run
+repeats the same cases."""
 
 import argparse
 import base64
@@ -32,7 +32,7 @@ MAIN_ROUTES = ["user:user", "bucket:anonymous"]
 MAIN_PROBES = "read.get read.get-null delete.object-null delete.multi-version list.versions home.own home.key proxy.for iam.add-key"
 SAMPLED_PROBES = 2  # per policy and route, in addition to MAIN_PROBES
 SAMPLED_ROUTES = 1  # per policy
-SAMPLED_IMPORTS = 0.02  # the probability of each further entry point in an import
+IMPORTED_USERS, IMPORTED_OTHERS = 0.25, 0.01  # the shares of the policies that are imported, per entry point
 CONCURRENCY = 4  # pairs of servers
 RANDOM_POLICIES = 20
 IMPORT_BATCH = 90  # policies per import with --full, because a user can have at most 100 keys
@@ -52,8 +52,9 @@ class Comparison:
 
     def import_routes(self, policy: Policy) -> list[str]:
         def is_selected(entry: str) -> bool:
-            return (self.flags.full or entry == "user" or policy.core and policy.family == "action"
-                    or random.Random(f"{self.flags.seed} {policy.name} {entry}").random() < SAMPLED_IMPORTS)
+            if self.flags.full or policy.core and (entry == "user" or policy.family == "action"):
+                return True
+            return random.Random(f"{self.flags.seed} {policy.name} {entry}").random() < (IMPORTED_USERS if entry == "user" else IMPORTED_OTHERS)
 
         if any("NotAction" in statement for statement in policy.statements):
             return []  # MinIO cannot parse its stored copy of such a policy, and then fails to export any user

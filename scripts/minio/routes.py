@@ -14,10 +14,13 @@ from servers import PASSWORD, TIMEOUT, USER, Server
 ROUTES = """user:user user:service user:session group:user several:user service:full service:idle service:root session:full session:idle session:root
             bucket:anonymous bucket:root bucket:full bucket:bare bucket:service bucket:session""".split()
 IMPORT_ROUTES = "user:user group:user several:user service:full bucket:anonymous bucket:root bucket:full bucket:bare".split()
+USER_IMPORT_ATTEMPTS = 5  # an admin call times out after a minute, and the next attempt copies the remaining users
 
 
 def applies(policy: Policy, route: str) -> bool:
     entry = route.partition(":")[0]
+    if not policy.version:
+        return route in ("service:full", "service:root")  # MinIO requires a Version everywhere else
     if entry == "several":
         return len(policy.statements) > 1
     if entry == "bucket":
@@ -95,9 +98,12 @@ def run_import(source: Server, target: Server) -> None:
     env = {**target.env, "HOLDFAST_ENDPOINT": f"https://{target.host}", "HOLDFAST_CA": str(next(target.home.rglob("ca.pem")))}
     for step in (["source", "add", "old", "--url", f"http://{source.host}", "--credentials-file", str(credentials)],
                  ["users", "old"], ["start", "old"], ["switch", "old", "--force"]):
-        done = subprocess.run([target.program, "admin", "import", *step], env=env, text=True, timeout=4 * TIMEOUT,
-                              stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
-        if done.returncode != 0:
+        for _ in range(USER_IMPORT_ATTEMPTS if step[0] == "users" else 1):
+            done = subprocess.run([target.program, "admin", "import", *step], env=env, text=True, timeout=4 * TIMEOUT,
+                                  stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+            if done.returncode == 0:
+                break
+        else:
             sys.exit(f"holdfast admin import {' '.join(step)} exited with {done.returncode}:\n{done.stdout[-3000:]}")
 
 
