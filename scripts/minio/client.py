@@ -117,9 +117,10 @@ class Client:
             self.require(Call(f"PUT {ADMIN}update-group-members", body=json.dumps({"group": group, "members": [name]})))
         return Caller(name, (name, SECRET))
 
-    def add_service_account(self, parent: Caller, key: str) -> Caller:
+    def add_service_account(self, parent: Caller, key: str, document: str = "") -> Caller:
         """Creates a service account. The call is slow, because the server uses Argon2 for the response."""
-        self.require(Call(f"PUT {ADMIN}add-service-account", body=json.dumps({"targetUser": parent.user, "accessKey": key, "secretKey": SECRET}), sign="sealed"))
+        body = {"targetUser": parent.user, "accessKey": key, "secretKey": SECRET, **({"policy": json.loads(document)} if document else {})}
+        self.require(Call(f"PUT {ADMIN}add-service-account", body=json.dumps(body), sign="sealed"))
         return Caller(parent.user, (key, SECRET))
 
     def restrict(self, account: Caller, document: str) -> None:

@@ -142,8 +142,8 @@ def resources() -> Iterator[Policy]:
         yield from both_effects(f"notresource/{shape}", probes, NotResource=[shape])
     for variable in VARIABLES:
         home = "home/${" + variable + "}/*"
-        for family, version in ("variable", "2012-10-17"), ("noversion", ""):
-            core = variable == "aws:username"
+        core = variable == "aws:username"
+        for family, version in [("variable", "2012-10-17")] + ([("noversion", "")] if core else []):
             yield from both_effects(f"{family}/{variable}", "home", core, version, Resource=["@/" + home])
             if variable.endswith(":username"):
                 yield from both_effects(f"{family}/NotResource={variable}", "home.own home.foreign", False, version, NotResource=["@/" + home])
@@ -193,8 +193,8 @@ def administration() -> Iterator[Policy]:
     yield Policy("admin/NotAction/allow", [statement("Allow", NotAction=["admin:*"], Resource=["*"])], probes)
     yield Policy("admin/s3-resource/deny+consoleAdmin", [statement("Deny", Action=["admin:*"])], probes, builtin="consoleAdmin")
     yield Policy("admin/any-service/deny+consoleAdmin", [statement("Deny", Action=["*"], Resource=["*"])], probes, builtin="consoleAdmin")
-    for name, condition in ("*", None), ("DurationSeconds", {"NumericGreaterThan": {"sts:DurationSeconds": ["1000"]}}):
-        yield Policy(f"sts/{name}/deny", [ALLOW_ALL, statement("Deny", Action=["sts:*"], Resource=None, Condition=condition)], "sts")
+    for name, condition in ("WebIdentity", None), ("DurationSeconds", {"NumericGreaterThan": {"sts:DurationSeconds": ["1000"]}}):
+        yield Policy(f"sts/{name}/deny", [ALLOW_ALL, statement("Deny", Action=["sts:AssumeRoleWithWebIdentity"], Resource=None, Condition=condition)], "sts")
     for name in "readonly writeonly readwrite diagnostics consoleAdmin".split():
         yield Policy(f"builtin/{name}/allow", [statement("Allow", Resource=["unrelated"])], f"{S3_PROBES} admin iam", builtin=name)
 

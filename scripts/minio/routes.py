@@ -5,6 +5,7 @@ For the entry points "service" and "session", the caller is the parent of the re
 
 import subprocess
 import sys
+import zlib
 
 from client import ANONYMOUS, ROOT, Caller, Client
 from generator import Policy
@@ -20,7 +21,7 @@ USER_IMPORT_ATTEMPTS = 5  # an admin call times out after a minute, and the next
 def applies(policy: Policy, route: str) -> bool:
     entry = route.partition(":")[0]
     if not policy.version:
-        return route in ("service:full", "service:root")  # MinIO requires a Version everywhere else
+        return route == "service:full"  # MinIO requires a Version everywhere else
     if entry == "several":
         return len(policy.statements) > 1
     if entry == "bucket":
@@ -55,6 +56,8 @@ class Installer:
         document = policy.document(self.client.buckets)
         if entry == "session":
             return self.client.assume_role(self.callers[caller], document)
+        if not policy.version:  # MinIO acknowledges an update to such a policy, but does not apply it
+            return self.client.add_service_account(self.callers[caller], f"key-{zlib.crc32(document.encode())}", document)
         if entry == "service":
             account = self.service_account(self.callers[caller], f"key-{caller}{suffix}")
             self.client.restrict(account, document)
