@@ -58,7 +58,7 @@ func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, n
 	return s3.New(s3.Config{
 		Engine: engine, Credentials: accessStore.Lookup, Region: s.cfg.Region, KMSNames: names,
 		Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
-		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2,
+		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2, PresignUnsignedSSEC: s.cfg.PresignUnsignedSSEC,
 		AnyRegion: s.cfg.AnyRegion, CORSOrigins: s.cfg.CORSOrigins, IgnoreACLs: s.cfg.IgnoreACLs,
 		BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
 		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership,

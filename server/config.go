@@ -72,6 +72,8 @@ type Config struct {
 	// PresignSignatureV2 allows presigned URLs signed with HMAC-SHA1, which some SDKs generate by
 	// default.
 	PresignSignatureV2 bool
+	// PresignUnsignedSSEC accepts SSE-C headers with presigned URLs that do not sign the algorithm.
+	PresignUnsignedSSEC bool
 	// Vault configures an external KMS for SSE-KMS master keys. If it is nil, the keys are stored
 	// in the cluster.
 	Vault *Vault

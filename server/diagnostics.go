@@ -63,7 +63,7 @@ func (c *Config) shareableSettings() map[string]any {
 			"Advertise": n.Advertise, "RepairAfter": n.RepairAfter.String(), "ReadCache": n.ReadCache,
 		},
 		"TLSCert": c.TLSCert, "TLSKey": c.TLSKey, "CertsDir": c.CertsDir, "OIDCCAFile": c.OIDCCAFile, // paths
-		"PostSignatureV2": c.PostSignatureV2, "PresignSignatureV2": c.PresignSignatureV2, "BlockSSEC": c.BlockSSEC,
+		"PostSignatureV2": c.PostSignatureV2, "PresignSignatureV2": c.PresignSignatureV2, "PresignUnsignedSSEC": c.PresignUnsignedSSEC, "BlockSSEC": c.BlockSSEC,
 		"TrustedProxies": c.TrustedProxies, "SecretsOverHTTP": c.SecretsOverHTTP, "Domains": c.Domains, "Region": c.Region,
 		"AnyRegion": c.AnyRegion, "CORSOrigins": c.CORSOrigins, "IgnoreACLs": c.IgnoreACLs, "PlaceholderRoles": c.PlaceholderRoles,
 		"ImpliedPermissions": c.ImpliedPermissions, "HTTPSOnly": c.HTTPSOnly, "SecretMayBePublic": c.SecretMayBePublic,

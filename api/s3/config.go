@@ -73,6 +73,8 @@ type Config struct {
 	// PresignSignatureV2 accepts presigned URLs with Signature Version 2, the default of boto3 and
 	// the AWS CLI.
 	PresignSignatureV2 bool
+	// PresignUnsignedSSEC accepts SSE-C headers with presigned URLs that do not sign the algorithm.
+	PresignUnsignedSSEC bool
 	// Domains lists the base domains for virtual-hosted-style requests, such as "s3.example.org",
 	// in any form that ParseDomains accepts. Requests to a base domain itself or to any other host
 	// are path-style.

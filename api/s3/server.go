@@ -59,7 +59,7 @@ func New(cfg Config) (*Server, error) {
 	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, LastMetadataBackup: cfg.LastMetadataBackup}
 	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
 	regions := sigv4.AcceptedRegions(cfg.Region, cfg.AnyRegion)
-	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: regions, Now: cfg.Now, QueryV2: s.queryV2()})
+	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: regions, Now: cfg.Now, QueryV2: s.queryV2(), UnsignedSSEC: cfg.PresignUnsignedSSEC})
 	if cfg.Sources != nil {
 		s.keys.Sources = cfg.Sources.Sources
 		s.sourceVerifier = sigv4.New(sigv4.Config{Lookup: cfg.Sources.LookupSource, Regions: regions, Now: cfg.Now})

@@ -118,7 +118,7 @@ func (t *translation) applyAddress() { t.setFrom("address", "MINIO_ADDRESS", "MI
 
 // applyLeniency accepts the requests that MinIO accepts and AWS rejects.
 func (t *translation) applyLeniency() {
-	t.enable("ignore-acls", "placeholder-roles", "implied-permissions", "post-signature-v2", "allow-weak-password")
+	t.enable("ignore-acls", "placeholder-roles", "implied-permissions", "post-signature-v2", "presign-unsigned-sse-c", "allow-weak-password")
 	if t.value("tls-cert") == "" { // MinIO serves either HTTP or HTTPS
 		t.enable("secrets-over-http")
 	}

@@ -58,7 +58,7 @@ func describe(c *server.Config) []string {
 	var words []string
 	for name, value := range map[string]any{
 		"user": c.Root.User, "password": c.Root.Password(), "address": c.Address, "data": c.Data, "region": c.Region, "any-region": c.AnyRegion,
-		"domains": c.Domains, "cors": c.CORSOrigins, "lenient": c.IgnoreACLs && c.PlaceholderRoles && c.ImpliedPermissions, "http-secrets": c.SecretsOverHTTP,
+		"domains": c.Domains, "cors": c.CORSOrigins, "lenient": c.IgnoreACLs && c.PresignUnsignedSSEC && c.PlaceholderRoles && c.ImpliedPermissions, "http-secrets": c.SecretsOverHTTP,
 		"console": c.Console, "console-address": c.ConsoleAddress, "buckets": c.Bootstrap.Buckets, "policies": c.Bootstrap.BucketPolicies,
 		"scheme": c.Scheme, "cert": c.TLSCert, "secret": !c.Secret.IsZero(),
 		"public-secret": c.SecretMayBePublic, "https-only": c.HTTPSOnly, "issuer": c.SignIn.Issuer, "claim": c.SignIn.PolicyClaim,

@@ -56,6 +56,8 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	cmdline.BoolVar(f, &s.base.SecretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")
 	cmdline.BoolVar(f, &s.base.PostSignatureV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")
+	cmdline.BoolVar(f, &s.base.PresignUnsignedSSEC, "presign-unsigned-sse-c", false,
+		"accept SSE-C headers with presigned URLs that sign none of them, as MinIO does")
 	cmdline.BoolVar(f, &s.base.PresignSignatureV2, "presign-signature-v2", true,
 		"accept presigned URLs with Signature Version 2, the default of boto3 and the AWS CLI")
 	f.StringVar(&s.base.Region, "region", local.DefaultRegion, "region that clients use to sign requests")

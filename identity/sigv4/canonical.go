@@ -229,12 +229,12 @@ func appendFolded(b []byte, v string) []byte {
 	return b
 }
 
-// findUnsignedHeader returns the name of an x-amz-* header that the signature does not cover, or ""
+// findUnsignedHeader returns the name of an x-amz-* header that must be signed but is not, or ""
 // if there is none.
-func findUnsignedHeader(h http.Header, signed []string) string {
+func (v *Verifier) findUnsignedHeader(h http.Header, a *auth, query []param) string {
 	const prefix = "x-amz-"
 	for name := range h {
-		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) && !isSigned(signed, name) {
+		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) && !isSigned(a.signedHeaders, name) && !v.mayBeUnsigned(name, a, query) {
 			return name
 		}
 	}

@@ -16,9 +16,11 @@
 //   - The signature covers exactly what the caller uses. The path is signed as decoded (r.URL.Path)
 //     and never normalized, so `..`, `//` and `%2F` mean the same to both. The query is parsed once
 //     by the rules of net/url, and is rejected if net/url would drop part of it.
-//   - Every x-amz-* header of a signed request must be signed. A request is rejected if it repeats
-//     an authentication header (such as Authorization, x-amz-date or x-amz-content-sha256) or query
-//     parameter, or if it uses two authentication methods.
+//   - Every x-amz-* header of a signed request must be signed, except for the SSE-C headers that a
+//     presigned URL leaves to its holder (see mayBeUnsigned).
+//   - A request is rejected if it repeats an authentication header (such as Authorization,
+//     x-amz-date or x-amz-content-sha256) or query parameter, or if it uses two authentication
+//     methods.
 //   - An unknown access key costs the same work as a bad signature, and both result in status 403.
 //     As on AWS, the codes differ (InvalidAccessKeyId and SignatureDoesNotMatch). Access key IDs
 //     are not secret, and clients use the code to tell users what to correct.

@@ -36,7 +36,7 @@ func (v *Verifier) VerifyForm(r *http.Request, body []byte) (Identity, error) {
 	if declared, ok := r.Header["X-Amz-Content-Sha256"]; ok && declared[0] != hash {
 		return Identity{}, invalidArgument(msgSHA256, "x-amz-content-sha256")
 	}
-	if name := findUnsignedHeader(r.Header, a.signedHeaders); name != "" {
+	if name := v.findUnsignedHeader(r.Header, &a, s.query); name != "" {
 		return Identity{}, headerNotSigned(name)
 	}
 	return v.authenticate(r, &a, s, hash)

@@ -84,6 +84,8 @@ type Config struct {
 	Now func() time.Time
 	// QueryV2, if not nil, enables URLs that are presigned with Signature Version 2.
 	QueryV2 *QueryV2
+	// UnsignedSSEC accepts an object's SSE-C headers with a Version 4 URL that signs none of them.
+	UnsignedSSEC bool
 }
 
 // AcceptedRegions returns the value of Config.Regions for a server in the given region.
@@ -169,7 +171,7 @@ func (v *Verifier) Verify(r *http.Request) (Identity, Payload, error) {
 	if err != nil {
 		return Identity{}, Payload{}, err
 	}
-	if name := findUnsignedHeader(r.Header, a.signedHeaders); name != "" {
+	if name := v.findUnsignedHeader(r.Header, &a, s.query); name != "" {
 		return Identity{}, Payload{}, headerNotSigned(name)
 	}
 	id, lerr := v.authenticate(r, &a, s, p.hash)

@@ -74,7 +74,8 @@ func (v *Verifier) verifyV2(r *http.Request, s *scratch) (Identity, Payload, err
 	if err := checkRepeatedAmzHeaders(r.Header); err != nil {
 		return Identity{}, Payload{}, err
 	}
-	for _, h := range text.headers {
+	signed := headerCandidatesV2(text.headers)
+	for _, h := range signed[len(signed)-1] { // every candidate has these headers
 		if !strings.HasPrefix(h.name, "x-amz-") { // the caller moves x-amz-* parameters into the headers
 			r.Header[textproto.CanonicalMIMEHeaderKey(h.name)] = []string{h.value}
 		}
@@ -231,14 +232,18 @@ func (t *stringToSignV2) header(name string) string {
 	return ""
 }
 
-// buildCandidates builds one "string to sign" for each resource. The results point into s.buf.
+// buildCandidates builds one "string to sign" for each resource and each set of headers that may be
+// signed. The results point into s.buf.
 func (t *stringToSignV2) buildCandidates(s *scratch, resources []string) [][]byte {
 	texts := make([][]byte, 0, len(resources))
 	s.buf = s.buf[:0]
-	for _, resource := range resources {
-		n := len(s.buf)
-		s.buf = t.appendTo(s.buf, resource)
-		texts = append(texts, s.buf[n:])
+	candidate := *t
+	for _, candidate.headers = range headerCandidatesV2(t.headers) {
+		for _, resource := range resources {
+			n := len(s.buf)
+			s.buf = candidate.appendTo(s.buf, resource)
+			texts = append(texts, s.buf[n:])
+		}
 	}
 	return texts
 }

@@ -202,6 +202,18 @@ class Client:
         check(self.c.server.fetch(bad, headers)[0], 403, "a wrong signature")
         if not self.c.sealed:  # these URLs embed the headers, which would expose the key
             self.presign_by_default(body)
+        else:
+            self.presign_without_key(body)
+
+    def presign_without_key(self, body: bytes) -> None:
+        """Tests URLs that sign only the SSE-C algorithm, in both signature versions."""
+        at = {"Bucket": self.c.bucket, "Key": "signed", "SSECustomerAlgorithm": "AES256"}
+        for s3 in self.s3, connect(self.c.server, signature=None):
+            url = s3.generate_presigned_url("put_object", Params=at | {"ContentType": "text/x-test"}, ExpiresIn=60)
+            headers = self.c.key.headers()
+            check(self.c.server.fetch(url, headers | {"Content-Type": "text/x-test"}, body, "PUT")[0], 200, "PUT presigned without the key")
+            url = s3.generate_presigned_url("get_object", Params=at, ExpiresIn=60)
+            check(self.c.server.fetch(url, headers), (200, body), "GET presigned without the key")
 
     def presign_by_default(self, body):
         """Tests boto3's default presigned URLs, which embed the request parameters. The content
