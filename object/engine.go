@@ -88,6 +88,9 @@ type Config struct {
 	// Level returns the cluster's protocol level, or 0 if it is not yet known. If Level is nil, the
 	// engine uses the highest level that this binary supports.
 	Level func() release.Level
+	// ScanBackups reads a page of the metadata backups; see metabackup.Job.ScanKeyUse. It is nil if
+	// there are no backups.
+	ScanBackups func(ctx context.Context, bucket id.Bucket, marker string, visit func(*metapb.Answer)) (next string, err error)
 	// Rand is the source of randomness. It defaults to crypto/rand.Reader, wrapped in a check for
 	// repeated output. Only tests override it.
 	Rand io.Reader

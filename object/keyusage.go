@@ -3,6 +3,7 @@ package object
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,6 +27,9 @@ type KeyUsageRequest struct {
 	Key, SourceKey *seal.CustomerKey
 	// Checkpoint requests a customerkey.Checkpoint, which costs one command per metadata group.
 	Checkpoint bool
+	// Backups requests the customerkey.BackupPage at BackupMarker instead of a listing.
+	Backups      bool
+	BackupMarker string
 }
 
 // ListKeyUsage returns a page of SSE-C versions or uploads and reports which key each one uses. It
@@ -52,7 +56,39 @@ func (e *Engine) ListKeyUsage(ctx context.Context, r KeyUsageRequest) (page cust
 		}
 		page.Checkpoint = &customerkey.Checkpoint{Revision: fmt.Sprintf("%d.%d", b.Created.UnixMilli(), b.Revision), Fenced: err == nil}
 	}
-	err = e.fillUsagePage(ctx, b, &r, &page)
+	if r.Backups {
+		page.Backups, err = e.tryKeyOnBackups(ctx, b, &r)
+	} else {
+		err = e.fillUsagePage(ctx, b, &r, &page)
+	}
+	return page, err
+}
+
+// tryKeyOnBackups tries r.Key on a page of the envelopes in the metadata backups. The time of a backup
+// cannot show whether it needs a key, because an overwrite or a deletion leaves no record.
+func (e *Engine) tryKeyOnBackups(ctx context.Context, b bucketRecord, r *KeyUsageRequest) (page *customerkey.BackupPage, err error) {
+	page = &customerkey.BackupPage{}
+	if e.cfg.ScanBackups == nil {
+		return page, nil
+	}
+	page.Next, err = e.cfg.ScanBackups(ctx, b.id, r.BackupMarker, func(a *metapb.Answer) {
+		for _, old := range a.Buckets {
+			page.Recreated = page.Recreated || old.Name == b.Name && !slices.Equal(old.Id, b.id[:])
+			if old.Owner == b.Owner && !page.DeletedBuckets {
+				current, err := e.catalog.lookupBucket(ctx, old.Name)
+				page.DeletedBuckets = err != nil || !slices.Equal(old.Id, current.id[:])
+			}
+		}
+		for _, en := range a.Entries {
+			if !page.NeedsKey && strings.HasPrefix(en.Key, r.Prefix) {
+				use := e.describeKeyUse(ctx, target{bucket: b.id, bucketName: b.Name, key: en.Key}, en, r)
+				page.NeedsKey = use.OpensWithKey || use.Untested != ""
+			}
+		}
+	})
+	if failure, ok := errors.AsType[*kind.Error](err); ok && failure.Kind == kind.Unavailable {
+		page.Unchecked, err = failure.Message, nil
+	}
 	return page, err
 }
 

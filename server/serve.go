@@ -363,8 +363,12 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
+	if err := s.initMetadataBackups(); err != nil {
+		return err
+	}
 	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys,
-		Now: s.cfg.Now, Logger: s.cfg.Logger, BindingKey: bindingKey, Level: func() release.Level { return s.directory.View().Level }}
+		Now: s.cfg.Now, Logger: s.cfg.Logger, BindingKey: bindingKey, ScanBackups: s.backups.ScanKeyUse,
+		Level: func() release.Level { return s.directory.View().Level }}
 	if s.network != nil {
 		config.BucketChanged = s.network.broadcaster.BucketChanged
 	}
@@ -374,9 +378,6 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	}
 	s.engine.Store(engine)
 	s.onShutdown(stageEngine, engine.Close)
-	if err := s.initMetadataBackups(); err != nil {
-		return err
-	}
 	operator, err := s.newOperator(accessStore)
 	if err != nil {
 		return err

@@ -45,6 +45,22 @@ type UsagePage struct {
 	Importing bool `json:"importing,omitempty"`
 	// Checkpoint is set if the request asked for it, except by release 0.4.0.
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
+	// Backups replaces Uses if the request asked for it, since release 0.6.0.
+	Backups *BackupPage `json:"backups,omitempty"`
+}
+
+// BackupPage is the result of trying a key on a page of the newest metadata backups.
+type BackupPage struct {
+	// NeedsKey is set if the key opens a version or an upload, or could not be tested on one.
+	NeedsKey bool `json:"needsKey,omitempty"`
+	// Recreated is set if the backups hold an earlier bucket of the same name, and DeletedBuckets if
+	// they hold any deleted bucket of the same owner. The key is not tried on these buckets.
+	Recreated      bool `json:"recreated,omitempty"`
+	DeletedBuckets bool `json:"deletedBuckets,omitempty"`
+	// Unchecked is the reason why the backups cannot be read now, if any.
+	Unchecked string `json:"unchecked,omitempty"`
+	// Next is the marker of the next page. It is empty on the last page.
+	Next string `json:"next,omitempty"`
 }
 
 // Checkpoint holds the state of a bucket before or after a scan. A scan of all uploads and then all

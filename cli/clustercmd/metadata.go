@@ -33,10 +33,11 @@ admin revive" use them if the metadata is lost. If you interrupt the command, th
 
 Exit status: 0 if every group was backed up with all its copies; 1 otherwise.`,
 			Example: "  holdfast admin metadata backup",
-		}, func(ctx context.Context, s *session.Session, _ []string) error { return backUpMetadata(ctx, s) }))
+		}, func(ctx context.Context, s *session.Session, _ []string) error { return BackUpMetadata(ctx, s) }))
 }
 
-func backUpMetadata(ctx context.Context, s *session.Session) error {
+// BackUpMetadata starts a metadata backup, and shows its progress until it is complete.
+func BackUpMetadata(ctx context.Context, s *session.Session) error {
 	request, err := admin.StartBackup.Call(ctx, s.Client, admin.None{})
 	if err != nil {
 		return err

@@ -6,7 +6,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"time"
 
 	"holdfast/bucket/customerkey"
 	"holdfast/bucket/replication"
@@ -41,15 +40,11 @@ const (
 
 // rotationTally summarizes the rotated versions of a bucket.
 type rotationTally struct {
-	last            time.Time
 	pending, failed int64
 	failedExample   string
 }
 
 func (t *rotationTally) add(u *customerkey.Use) {
-	if u.Rotated.After(t.last) {
-		t.last = u.Rotated
-	}
 	switch u.RotationStatus {
 	case replication.Pending:
 		t.pending++
@@ -89,6 +84,10 @@ func (s *keySession) checkBucket(ctx context.Context, header http.Header) (*KeyU
 	if err == nil {
 		c.report, err = s.collectKeyUsage(ctx, header)
 	}
+	// While the bucket itself needs the key, so would any new backup.
+	if err == nil && c.before.Checkpoint != nil && c.report.File.Opens.isZero() && c.report.File.Untested.isZero() {
+		c.Blockers, err = s.checkBackups(ctx, header, c.before.Checkpoint)
+	}
 	if err == nil {
 		err = s.call(ctx, http.MethodGet, query, header, &c.after)
 	}
@@ -97,9 +96,7 @@ func (s *keySession) checkBucket(ctx context.Context, header http.Header) (*KeyU
 	}
 	c.checkContent()
 	c.checkRegistry()
-	if c.checkCheckpoints() {
-		c.checkBackup()
-	}
+	c.checkCheckpoints()
 	c.report.File.keyVerdict = c.keyVerdict
 	return c.report, nil
 }
@@ -163,15 +160,14 @@ func (c *bucketCheck) checkRegistry() {
 	}
 }
 
-// checkCheckpoints reports the ways in which the scan may have missed a write. It returns false if
-// the server provides no checkpoints.
-func (c *bucketCheck) checkCheckpoints() bool {
+// checkCheckpoints reports the ways in which the scan may have missed a write.
+func (c *bucketCheck) checkCheckpoints() {
 	before, after := c.before.Checkpoint, c.after.Checkpoint
 	if before == nil || after == nil || !before.Fenced {
 		c.Blockers.add("upgrade", "The cluster cannot rule out writes in progress until its upgrade to 0.5.0 or later is finished. See \"holdfast admin upgrade status\".")
 	}
 	if before == nil || after == nil {
-		return false
+		return
 	}
 	if before.Revision != after.Revision {
 		c.Blockers.add("changed", "The bucket's keys or settings changed during the check. Run the check again.")
@@ -183,24 +179,6 @@ func (c *bucketCheck) checkCheckpoints() bool {
 	case !c.sourcesChecked:
 		c.Blockers.add("sources", "Another site can still send replicas with this key, under a name that belongs to an active key here. "+
 			"First run this check on every site that replicates to %s. Once it passes there, or only asks for checks on other sites, run it again here with --sources-checked.", c.location)
-	}
-	return true
-}
-
-// checkBackup warns if a recovery from the metadata backups could bring back envelopes of the key.
-// This is no blocker, because the stored data does not need the key, and because only an
-// administrator can start a backup.
-func (c *bucketCheck) checkBackup() {
-	backup, lastUse := c.after.Checkpoint.MetadataBackup, c.report.rotations.last
-	if k := c.after.Registry.Find(c.after.KeyName); k != nil && k.Retired.After(lastUse) {
-		lastUse = k.Retired
-	}
-	switch {
-	case backup.IsZero():
-	case !backup.After(lastUse):
-		c.Warnings.add("metadata-backup", "The newest metadata backup (%s) predates the rotation or the key's retirement, so a recovery from it would need the old key. Before you destroy the key, run: holdfast admin metadata backup", display.Timestamp(backup))
-	case c.after.Checkpoint.ReceivesReplicas && !c.report.rotations.last.IsZero(): // the time of arrival is not stored
-		c.Warnings.add("metadata-backup-unknown", "The newest metadata backup is from %s. If a rotation arrived from another site after that time, run: holdfast admin metadata backup", display.Timestamp(backup))
 	}
 }
 

@@ -53,7 +53,9 @@ type keySession struct {
 	json           bool
 	connected      bool // a response has been received, so connection errors are temporary
 	otherSites     otherSites
-	matched        bool // a scan has found an object
+	allBuckets     bool
+	writeBackup    func() error // writes a metadata backup, at most once; nil without --backup
+	matched        bool         // a scan has found an object
 	keys           []*seal.CustomerKey
 }
 

@@ -3,15 +3,20 @@
 package keycmd
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"holdfast/cli/local"
+	"holdfast/cli/session"
 )
 
+// BackupFunc writes a metadata backup and waits until it is complete.
+type BackupFunc func(context.Context, *session.Session) error
+
 // NewKeyCmd returns "holdfast key".
-func NewKeyCmd() *cobra.Command {
+func NewKeyCmd(backUp BackupFunc) *cobra.Command {
 	key := &cobra.Command{
 		Use:   "key",
 		Short: "Generate, register and rotate SSE-C keys",
@@ -40,6 +45,6 @@ Holdfast does not store the key. If you lose it, objects encrypted with it canno
 		},
 	})
 	key.AddCommand(newKeyRegisterCmd(), newKeyListCmd(), newKeyEnforceCmd(), newKeyLabelCmd(), newKeyRotateCmd(), newKeyRetireCmd(),
-		newKeyUsageCmd(), newKeyReactivateCmd(), newKeyRemoveCmd())
+		newKeyUsageCmd(backUp), newKeyReactivateCmd(), newKeyRemoveCmd())
 	return key
 }

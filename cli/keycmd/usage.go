@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/http"
 	"slices"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +15,7 @@ import (
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/local"
+	"holdfast/cli/session"
 )
 
 // exitKeyInUse is the exit status of "key usage --file" if the key may still be needed.
@@ -72,9 +74,9 @@ type keyFileUsage struct {
 	keyVerdict
 }
 
-func newKeyUsageCmd() *cobra.Command {
+func newKeyUsageCmd(backUp BackupFunc) *cobra.Command {
 	var file string
-	var allBuckets bool
+	var allBuckets, backup bool
 	var sites otherSites
 	cmd := &cobra.Command{
 		Use:   "usage s3://BUCKET[/PREFIX]",
@@ -89,8 +91,10 @@ is retired. Otherwise the status is 2, and the output lists what to do. It is 1 
 prefix limits the counts, but the exit status always covers the whole bucket. A replication
 destination passes only with --sources-checked, after you have checked its sources.
 
+The status is also 2 while the newest metadata backup needs the key. --backup then writes a new one.
+
 It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUploads, and with
---all-buckets also s3:ListAllMyBuckets.
+--all-buckets also s3:ListAllMyBuckets. --backup requires root or the policy ClusterOperator.
 
 ` + local.KeyFileHelp,
 		Example: `  holdfast key usage s3://vault
@@ -99,12 +103,16 @@ It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUplo
 	}
 	cmdline.PathVar(cmd.Flags(), &file, "file", "", "key `file` to try on every version and upload")
 	cmdline.BoolVar(cmd.Flags(), &allBuckets, "all-buckets", false, "check every bucket of your account instead of one location")
+	cmdline.BoolVar(cmd.Flags(), &backup, "backup", false, "write a new metadata backup if the newest one may need the key in --file")
 	cmdline.BoolVar(cmd.Flags(), &sites.replicasChecked, "replicas-checked", false,
 		"accept rotations that failed to reach a replica, because its site passes this check now or no longer exists")
 	cmdline.BoolVar(cmd.Flags(), &sites.sourcesChecked, "sources-checked", false,
 		"confirm that you have already run this check on the sites that replicate to the bucket")
 	withKeySession(cmd, func(ctx context.Context, s *keySession) error {
-		s.otherSites = sites
+		s.otherSites, s.allBuckets = sites, allBuckets
+		if backup {
+			s.writeBackup = sync.OnceValue(func() error { return session.RunWithAWSEnv(ctx, s.errs, backUp) })
+		}
 		var header http.Header
 		if cmd.Flags().Changed("file") { // an empty path must not turn the check off
 			key, err := s.loadKey("file", file)
@@ -121,6 +129,9 @@ It requires the permissions s3:ListBucketVersions and s3:ListBucketMultipartUplo
 		return s.reportKeyUsage(ctx, header, file)
 	})
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		if backup && !cmd.Flags().Changed("file") {
+			return errors.New("--backup requires --file")
+		}
 		if allBuckets && len(args) > 0 {
 			return errors.New("specify either a bucket or --all-buckets")
 		} else if allBuckets {

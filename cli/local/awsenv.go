@@ -24,6 +24,14 @@ func firstEnv(names ...string) string {
 // AWSEndpointFromEnv returns the S3 endpoint from the standard AWS environment variables, or "".
 func AWSEndpointFromEnv() string { return firstEnv("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL") }
 
+// AWSRegionFromEnv returns the region from the standard AWS environment variables, or the default.
+func AWSRegionFromEnv() string {
+	return cmp.Or(firstEnv("AWS_REGION", "AWS_DEFAULT_REGION"), DefaultRegion)
+}
+
+// AWSCABundleFromEnv returns the path in AWS_CA_BUNDLE, or "".
+func AWSCABundleFromEnv() string { return firstEnv("AWS_CA_BUNDLE") }
+
 // AWSCredentialsFromEnv returns the credentials from the standard AWS environment variables.
 func AWSCredentialsFromEnv() sigv4.Credentials {
 	return sigv4.Credentials{AccessKey: firstEnv("AWS_ACCESS_KEY_ID"), SecretKey: firstEnv("AWS_SECRET_ACCESS_KEY"), SessionToken: firstEnv("AWS_SESSION_TOKEN")}
@@ -32,8 +40,7 @@ func AWSCredentialsFromEnv() sigv4.Credentials {
 // S3ClientFromEnv returns an S3 client and its region, configured from the standard AWS environment
 // variables. requiredBy names the command or flag that needs the client, for use in error messages.
 func S3ClientFromEnv(requiredBy string, maxIdleConns int) (*client.Client, string, error) {
-	region := firstEnv("AWS_REGION", "AWS_DEFAULT_REGION")
-	region = cmp.Or(region, DefaultRegion)
+	region := AWSRegionFromEnv()
 	address := AWSEndpointFromEnv()
 	if address == "" {
 		address = "https://s3." + region + ".amazonaws.com"
@@ -43,7 +50,7 @@ func S3ClientFromEnv(requiredBy string, maxIdleConns int) (*client.Client, strin
 		return nil, "", errors.New(requiredBy + " requires AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; for a store other than AWS, also set AWS_ENDPOINT_URL")
 	}
 	ca := ""
-	if path := firstEnv("AWS_CA_BUNDLE"); path != "" {
+	if path := AWSCABundleFromEnv(); path != "" {
 		text, err := os.ReadFile(path)
 		if err != nil {
 			return nil, "", fmt.Errorf("AWS_CA_BUNDLE: %w", err)

@@ -38,6 +38,9 @@ func packagePaths() installedPaths {
 // and the files of the installed OS package. If it finds no root credentials, it uses the AWS
 // environment variables.
 func (cli *CLI) loadCredentials() (sigv4.Credentials, error) {
+	if cli.onlyAWSCredentials {
+		return local.AWSCredentialsFromEnv(), nil
+	}
 	if cli.accessKey != "" || cli.secretKeyFile != "" {
 		if cli.accessKey == "" || cli.secretKeyFile == "" {
 			return sigv4.Credentials{}, errors.New("--access-key and --secret-key-file must be set together")

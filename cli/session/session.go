@@ -31,6 +31,7 @@ type CLI struct {
 	JSON                   bool
 	Interval               time.Duration
 	Installed              installedPaths
+	onlyAWSCredentials     bool // ignore all other sources of credentials
 	usesPackageCredentials bool // the credentials were read from the installed package
 }
 
@@ -96,6 +97,21 @@ func (cli *CLI) WithSession(fn func(ctx context.Context, s *Session, args []stri
 		}
 		return err
 	}
+}
+
+// RunWithAWSEnv calls fn with a session that prints to out. The session uses only the endpoint and the
+// credentials in the standard AWS environment variables, like the commands that call the S3 API.
+func RunWithAWSEnv(ctx context.Context, out *display.Screen, fn func(context.Context, *Session) error) error {
+	cli := &CLI{
+		endpoints: []string{local.AWSEndpointFromEnv()}, ca: local.AWSCABundleFromEnv(), Region: local.AWSRegionFromEnv(),
+		Interval: time.Second, onlyAWSCredentials: true,
+	}
+	client, err := cli.connect()
+	if err != nil {
+		return err
+	}
+	defer client.close()
+	return fn(ctx, &Session{CLI: cli, Client: client, Out: out})
 }
 
 // Command makes cmd call run with a session, as described for WithSession, and returns cmd.

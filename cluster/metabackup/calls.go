@@ -35,6 +35,7 @@ const (
 	opAbort  = "abort"  // delete the temporary file
 	opKeep   = "keep"   // mark a backup as permanent
 	opDelete = "delete" // delete a backup
+	opRead   = "read"   // return the SSE-C records of Bucket in the chunk at Offset
 )
 
 const (
@@ -49,6 +50,8 @@ type call struct {
 	Group  uint32    `json:"group"`
 	Time   time.Time `json:"time"`
 	Offset int64     `json:"offset"`
+	Bucket id.Bucket `json:"bucket,omitzero"`
+	Kept   bool      `json:"kept,omitempty"` // see Copy
 	data   []byte
 }
 
@@ -86,6 +89,8 @@ func (j *Job) handle(ctx context.Context, c *call) (*Report, error) {
 	case opList:
 		j.scanDrives(ctx)
 		return j.Report(), nil
+	case opRead:
+		return j.readKeyUse(ctx, *c)
 	case opStart:
 		j.mu.Lock()
 		defer j.mu.Unlock()
@@ -127,7 +132,7 @@ func (j *Job) broadcast(ctx context.Context, view *cluster.View, c *call) map[id
 // callDrives runs a call on each drive concurrently. It returns the drives on which the call
 // failed, and the first error.
 func (j *Job) callDrives(ctx context.Context, view *cluster.View, drives []id.Drive, c call) (failed []id.Drive, err error) {
-	for _, r := range rpc.CallAll(ctx, drives, driveTimeout, func(ctx context.Context, d id.Drive) (any, error) { return nil, j.callDrive(ctx, view, d, c) }) {
+	for _, r := range rpc.CallAll(ctx, drives, driveTimeout, func(ctx context.Context, d id.Drive) (any, error) { return j.callDrive(ctx, view, d, c) }) {
 		if r.Err != nil {
 			failed, err = append(failed, r.Peer), cmp.Or(err, r.Err)
 		}
@@ -135,16 +140,17 @@ func (j *Job) callDrives(ctx context.Context, view *cluster.View, drives []id.Dr
 	return failed, err
 }
 
-func (j *Job) callDrive(ctx context.Context, view *cluster.View, drive id.Drive, c call) error {
+func (j *Job) callDrive(ctx context.Context, view *cluster.View, drive id.Drive, c call) (*Report, error) {
 	d, n := locate(view, drive)
 	if n == nil {
-		return fmt.Errorf("drive %s is not attached to any node", drive)
+		return nil, fmt.Errorf("drive %s is not attached to any node", drive)
 	}
 	c.Drive = drive
-	if _, err := j.callNode(ctx, n, &c); err != nil {
-		return fmt.Errorf("%s:%s: %w", n.Name, d.Status.Path, err)
+	report, err := j.callNode(ctx, n, &c)
+	if err != nil {
+		return nil, fmt.Errorf("%s:%s: %w", n.Name, d.Status.Path, err)
 	}
-	return nil
+	return report, nil
 }
 
 // locate returns a drive and its node, or nil for both if either is unknown.

@@ -169,6 +169,9 @@ func (j *Job) Report() *Report {
 			if r.Copies = append(r.Copies, l.copies...); l.err != nil {
 				r.Unreadable = append(r.Unreadable, l.err.Error())
 			}
+			if l.err == nil || len(l.files) > 0 {
+				r.Listed = append(r.Listed, drive)
+			}
 		}
 	}
 	return r

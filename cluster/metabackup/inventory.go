@@ -28,6 +28,10 @@ type Report struct {
 	Failures map[uint32]Failure `json:"failures,omitempty"` // by group
 	// Unreadable holds the errors from listing the backups.
 	Unreadable []string `json:"unreadable,omitempty"`
+	// Listed holds the drives whose backups are in Copies. Releases before 0.6.0 omit it.
+	Listed []id.Drive `json:"listed,omitempty"`
+	// Rows is the only field of a response to opRead.
+	Rows *keyUseRows `json:"rows,omitempty"`
 }
 
 // Copy describes a backup file.

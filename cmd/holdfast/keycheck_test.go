@@ -108,28 +108,16 @@ func TestKeyCheckNoticesReactivationDuringScan(t *testing.T) {
 func TestKeyCheckFailsOnServerWithoutFence(t *testing.T) {
 	f := newKeyFixture(t)
 	const page = `{"registry":{"keys":[{"name":"old","retired":"2026-01-01T00:00:00Z"}]},"keyName":"old","uses":[]`
-	for rest, status := range map[string]int{"}": 2, `,"checkpoint":{"fenced":false}}`: 2, `,"checkpoint":{"fenced":true}}`: 0} {
+	for rest, status := range map[string]int{
+		"}": 2, `,"checkpoint":{"fenced":false}}`: 2, `,"checkpoint":{"fenced":true}}`: 0,
+		`,"checkpoint":{"fenced":true,"metadataBackup":"2026-02-01T00:00:00Z"}}`: 2, // 0.5.0 cannot read its backups
+	} {
 		f.connectTo(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, page+rest) })
 		var report keycmd.KeyUsageReport
 		f.must(json.Unmarshal([]byte(f.run(t.Context(), "usage vault --file @old --json", status)), &report))
 		if b := report.File.Blockers; status == 2 && (len(b) != 1 || b[0].Code != "upgrade") {
 			t.Errorf("%s: blockers %v", rest, b)
 		}
-	}
-}
-
-func TestKeyCheckWarnsOfOldMetadataBackup(t *testing.T) {
-	slowtest.Integration(t)
-	f, ctx := newKeyFixture(t).start(), t.Context()
-	useServerInParallelTest(t, f.Server)
-	f.mustPut("a", "old")
-	f.retireOldKey("vault")
-	runAdminOK(t, "metadata", "backup")
-	f.run(ctx, "rotate vault --old @old --new @new", 0)
-	f.run(ctx, "usage vault --file @old", 0, "predates the rotation", "holdfast admin metadata backup")
-	runAdminOK(t, "metadata", "backup")
-	if out := f.run(ctx, "usage vault --file @old", 0); strings.Contains(out, "Warning") {
-		t.Errorf("after a new backup:\n%s", out)
 	}
 }
 

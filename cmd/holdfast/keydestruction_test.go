@@ -362,7 +362,7 @@ func (w *keyWorld) destroyIfUnused() (reason string) {
 	key, retired := w.keys[w.destroyed], false
 	// The sites replicate to each other, so the check takes two rounds.
 	for _, p := range w.places {
-		status, out, errs := p.run("key usage " + p.bucket + " --file " + key.file)
+		status, out, errs := p.run("key usage " + p.bucket + " --backup --file " + key.file)
 		if status != 0 && (strings.Count(out, "\n  - ") != 1 || !strings.Contains(out, "--sources-checked")) {
 			return fmt.Sprintf("site %s, %s: %s%s", p.name, p.bucket, out, errs)
 		}

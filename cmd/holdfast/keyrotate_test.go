@@ -50,7 +50,11 @@ func newKeyFixture(t *testing.T) *keyFixture {
 }
 
 func (f *keyFixture) start() *keyFixture {
-	f.Server = servertest.New(f.t, 1, erasure.Scheme{}).Start(f.t)
+	return f.startWith(servertest.New(f.t, 1, erasure.Scheme{}))
+}
+
+func (f *keyFixture) startWith(server *servertest.Fixture) *keyFixture {
+	f.Server = server.Start(f.t)
 	f.t.Setenv("AWS_ENDPOINT_URL", "https://"+f.Address)
 	f.t.Setenv("AWS_CA_BUNDLE", f.CA)
 	f.must(f.MakeBucket(f.t.Context(), "vault", minio.MakeBucketOptions{ObjectLocking: true}))

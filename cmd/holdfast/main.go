@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holdfast/cli/clustercmd"
 	"holdfast/cli/cmdline"
 	"holdfast/cli/display"
 	"holdfast/cli/keycmd"
@@ -72,7 +73,7 @@ Clients can supply their own encryption key with each request (SSE-C), which Hol
 	root.AddCommand(
 		servercmd.NewDevCmd(versionString()), servercmd.NewServerCmd(versionString()), servercmd.NewSecretCmd(),
 		servercmd.NewHealthCmd(), servercmd.NewComposeCmd(), kubecmd.NewKubernetesCmd(), servercmd.NewDurabilityCmd(),
-		newAdminCmd(), keycmd.NewKeyCmd(), offlinecmd.NewRescueCmd(), offlinecmd.NewAuditCmd(), newManCmd(), newVersionCmd(),
+		newAdminCmd(), keycmd.NewKeyCmd(clustercmd.BackUpMetadata), offlinecmd.NewRescueCmd(), offlinecmd.NewAuditCmd(), newManCmd(), newVersionCmd(),
 	)
 	root.Version = versionLine()
 	root.SetVersionTemplate("{{.Version}}\n")

@@ -80,9 +80,12 @@ func Commit(fsys vfs.FS, path string, size int64) error {
 // Abort deletes the temporary file for the backup at path.
 func Abort(fsys vfs.FS, path string) error { return fsys.Remove(path + temporarySuffix) }
 
+// KeptPath returns the path of the backup at path after a call of Keep.
+func KeptPath(path string) string { return strings.TrimSuffix(path, fileSuffix) + KeptSuffix }
+
 // Keep durably renames a backup so that its name ends with KeptSuffix.
 func Keep(fsys vfs.FS, path string) error {
-	if err := fsys.Rename(path, strings.TrimSuffix(path, fileSuffix)+KeptSuffix); err != nil {
+	if err := fsys.Rename(path, KeptPath(path)); err != nil {
 		return err
 	}
 	return fsys.SyncDir(filepath.Dir(path))

@@ -265,7 +265,7 @@ func (t *sealedTest) checkSite(ctx context.Context, f *fleet) error {
 			Opens struct{ Versions, Uploads int }
 		}
 	}
-	err := errors.Join(t.set.Check(ctx, f.client(), t.keys["old"]), f.runKeyCommand(ctx, &usage, "usage", "--sources-checked", "--file", t.keyFile("old")))
+	err := errors.Join(t.set.Check(ctx, f.client(), t.keys["old"]), f.runKeyCommand(ctx, &usage, "usage", "--backup", "--sources-checked", "--file", t.keyFile("old")))
 	inUse := usage.File == nil || usage.File.Opens.Versions+usage.File.Opens.Uploads > 0
 	for _, k := range usage.Keys {
 		inUse = inUse || k.Name == "old" && k.Versions > 0

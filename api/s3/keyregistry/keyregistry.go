@@ -142,6 +142,7 @@ func (k *Registry) listUsage(ctx context.Context, r *Request, uploads bool) (any
 	page, err := k.Store.ListKeyUsage(ctx, object.KeyUsageRequest{
 		Bucket: r.Bucket.Name, Prefix: r.Query.Get("prefix"), KeyAfter: r.Query.Get("key-marker"), IDAfter: r.Query.Get("id-marker"),
 		Limit: max(1, limit), Uploads: uploads, Key: r.Keys.Customer, SourceKey: r.Keys.Source, Checkpoint: r.Query.Has("checkpoint"),
+		Backups: r.Query.Has("backup-marker"), BackupMarker: r.Query.Get("backup-marker"),
 	})
 	if err == nil && !r.Query.Has("key-marker") {
 		page.Importing, err = k.isImportUnfinished(ctx, r.Bucket)
