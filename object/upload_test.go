@@ -202,7 +202,7 @@ func TestUploadsOfOneKeyAreListedByTime(t *testing.T) {
 
 func TestUploadEncryptionOutlivesCompletion(t *testing.T) {
 	s := newStore(t)
-	s.enableKMS()
+	must(t, s.enableKMS().Create(t.Context(), "mine"))
 	for key, mode := range encryptionModes(t) {
 		up, err := s.CreateUpload(t.Context(), CreateUploadRequest{Bucket: "b", Key: key, Customer: mode.Customer, SSE: mode.SSE})
 		must(t, err)
