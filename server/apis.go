@@ -41,7 +41,8 @@ func (s *server) newAccessStore() (*access.Store, error) {
 	}
 	return access.New(access.Config{
 		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: sessions, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
-		Directory: directory, TypedNames: s.cfg.LDAP.TypedNames, Level: func() release.Level { return s.directory.View().Level },
+		Directory: directory, TypedNames: s.cfg.LDAP.TypedNames, MaxDirectoryOutage: s.cfg.LDAP.MaxOutage,
+		Level: func() release.Level { return s.directory.View().Level },
 	})
 }
 

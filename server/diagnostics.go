@@ -77,6 +77,7 @@ func (c *Config) shareableSettings() map[string]any {
 		"LDAP": map[string]any{
 			"URLs": c.LDAP.URLs, "Plaintext": c.LDAP.Plaintext, "SkipVerify": c.LDAP.SkipVerify, "UserBases": c.LDAP.UserBases, "UserFilter": c.LDAP.UserFilter,
 			"GroupBases": c.LDAP.GroupBases, "GroupFilter": c.LDAP.GroupFilter, "NestedGroups": c.LDAP.NestedGroups, "TypedNames": c.LDAP.TypedNames,
+			"MaxOutage": c.LDAP.MaxOutage.String(),
 		},
 		"SignIn": map[string]any{"Issuer": urlOrigin(c.SignIn.Issuer), "Role": c.SignIn.Role, "PolicyClaim": c.SignIn.PolicyClaim, "Scopes": c.SignIn.Scopes},
 	}

@@ -65,8 +65,14 @@ func printDirectoryCheck(s *session.Session, check *access.DirectoryCheck) {
 		for _, p := range check.Policies {
 			policies = append(policies, fmt.Sprintf("%s, from %s %s", p.Name, p.HolderKind, p.Holder))
 		}
+		for _, p := range check.Restrictions {
+			policies = append(policies, fmt.Sprintf("%s (only its Deny statements), from %s %s", p.Name, p.HolderKind, p.Holder))
+		}
 		printStep("groups", u.Groups...)
 		printStep("policies", policies...)
+	}
+	for _, warning := range check.Warnings {
+		printStep("warning", warning)
 	}
 	if check.Error != "" {
 		printStep("result", "cannot sign in. "+check.Error)

@@ -2,6 +2,7 @@ package servercmd
 
 import (
 	"strings"
+	"time"
 
 	"github.com/spf13/pflag"
 
@@ -27,6 +28,7 @@ func (l *ldapFlags) bind(f *pflag.FlagSet) {
 	f.StringVar(&l.groupBases, "ldap-group-base", "", "`DN` below which to search for groups; separate several with semicolons (default: users have no groups)")
 	f.StringVar(&l.GroupFilter, "ldap-group-filter", "", "`filter` that finds a member's groups, with %d for its DN or %s for the user name, such as (member=%d)")
 	cmdline.BoolVar(f, &l.NestedGroups, "ldap-nested-groups", true, "also apply the policies of the groups that contain a user's groups")
+	cmdline.DurationVar(f, &l.MaxOutage, "ldap-max-outage", 24*time.Hour, "how long the sessions and keys of LDAP users keep working while the directory is unreachable; 0 means no limit")
 	cmdline.BoolVar(f, &l.TypedNames, "ldap-typed-names", false, "let policies see a user name as it was typed, as in MinIO, instead of the directory's spelling")
 }
 

@@ -128,6 +128,7 @@ func TestLDAPCheckAndStatusNameTheCause(t *testing.T) {
 	}
 	wantCheck("ann", 0, "groups      cn=All Staff,"+ldaptest.Groups+"\n            cn=team,"+ldaptest.Groups+"\npolicies    home, from group ldap:cn=all staff,")
 	wantCheck("ldap:ann", 0, "can sign in")
+	wantCheck("ann", 0, "warning     the entry shows no account status")
 	wantCheck("bob", 1, "No policy is attached")
 	wantCheck("eve\u202e", 1, "the account is disabled")
 	wantCheck("nobody", 1, "no unique user")

@@ -69,13 +69,19 @@ func (u *userImport) syncDirectoryMapping(ctx context.Context, m directoryMappin
 	if err != nil || u.lacksDirectory {
 		return err
 	}
+	// The source knows only DNs, so an entry that has moved away keeps the policies that it has.
+	former, err := u.to.FormerDirectoryOwners(ctx, m.kind, m.dn)
+	if err != nil {
+		return err
+	}
+	for _, owner := range former {
+		u.keepMapping(owner, m)
+	}
 	denialsAttached := !denials // a group that this cluster cannot find may still have members at the source
 	switch {
 	case e == nil:
 	case !denials && len(u.missingDenials) > 0:
-		for arn := range u.policyARNs(strings.Join(m.policies, ",")) {
-			u.wanted[attachmentRef(e, arn)] = true
-		}
+		u.keepMapping(e, m)
 	default:
 		denialsAttached, err = u.attachPolicies(ctx, e, strings.Join(m.policies, ","))
 	}
@@ -84,6 +90,13 @@ func (u *userImport) syncDirectoryMapping(ctx context.Context, m directoryMappin
 		u.addBlocker("LDAP users get no new permissions, because a policy of %s with a Deny statement was not attached: correct this, or detach it at the source", m.dn)
 	}
 	return err
+}
+
+// keepMapping prevents the policies of a mapping from being detached from e.
+func (u *userImport) keepMapping(e *access.Entity, m directoryMapping) {
+	for arn := range u.policyARNs(strings.Join(m.policies, ",")) {
+		u.wanted[attachmentRef(e, arn)] = true
+	}
 }
 
 // directoryEntity returns the record of a directory user or group, and creates it if necessary. It
@@ -103,7 +116,7 @@ func (u *userImport) directoryEntity(ctx context.Context, k access.Kind, dn stri
 	e, err = u.to.LookUpDirectoryEntity(ctx, k, ref.Name)
 	switch rejected, _ := access.AsError(err); {
 	case access.IsNotFound(err) && evenIfMissing && existing == nil:
-		e = &access.Entity{Kind: k, Account: u.account, Name: ref.Name, LDAP: &ldap.User{DN: dn, Inactive: ldap.ErrNotFound.Error()}}
+		e = access.MissingDirectoryUser(u.account, dn)
 	case access.IsNotFound(err):
 		u.addNote("the LDAP %s %s was not found in this cluster's directory", k, dn)
 		return existing, nil
@@ -165,6 +178,11 @@ func (u *userImport) convertDirectoryAccount(key *sourceKey, account *exportedSe
 		u.addNote("access key %s is inactive, like its user %s: %s", key.AccessKey, user.DN, user.Inactive)
 		return
 	}
+	if user.Incomplete != "" {
+		key.Disabled = true
+		u.addBlocker("access key %s is inactive, because the groups of %s cannot be confirmed: %s", key.AccessKey, user.DN, user.Incomplete)
+		return
+	}
 	if key.Username != "" && !user.HasName(key.Username) {
 		key.Disabled = true
 		u.addBlocker("access key %s is inactive, because policies would see the user name %s instead of %s: compare --ldap-user-filter with the source", key.AccessKey, user.Spelling(""), key.Username)
@@ -193,4 +211,21 @@ func directoryNames(dns []string) map[string]bool {
 		names[access.DirectoryName(dn)] = true
 	}
 	return names
+}
+
+// isKeyOfAnotherEntry reports whether k was imported for a different directory entry from that of user.
+func isKeyOfAnotherEntry(k *access.Key, user *access.Entity) bool {
+	return user.LDAP != nil && ldap.Conflict(k.UUID, user.LDAP.UUID)
+}
+
+// disableKeyOfAnotherEntry leaves a key with its owner, although the source has given it to the person
+// who now has the DN.
+func (u *userImport) disableKeyOfAnotherEntry(ctx context.Context, key *sourceKey, here *access.Key) error {
+	owner, found, err := u.to.FindByID(ctx, here.User)
+	if err != nil || !found {
+		return err
+	}
+	u.addNote("access key %s is inactive, because %s is now a different LDAP entry: if the person is the same, delete the key and import again", key.AccessKey, key.user.LDAP.DN)
+	key.user, key.Disabled = owner, true
+	return u.updateKey(ctx, key, here, true)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
+	"holdfast/identity/access"
 	"holdfast/internal/testsupport/ldaptest"
 	"holdfast/internal/testsupport/storetest"
 )
@@ -115,4 +116,30 @@ func TestDirectoryUsersBlockTheSwitchWithoutDirectory(t *testing.T) {
 		t.Errorf("got %+v, %v", result, err)
 	}
 	u.wantReaders("")
+}
+
+func TestDirectoryImportFollowsRenamedUser(t *testing.T) {
+	d := ldaptest.New(t)
+	files, team := directoryExport(d)
+	u := newDirectoryTrial(t, files, storetest.NewWithDirectory(t, d.Directory()))
+	ann, anna, bob := "uid=ann,"+ldaptest.People, "uid=anna,"+ldaptest.People, "uid=bob,"+ldaptest.People
+	u.edit("stsuser_mappings.json", `{`, `{"`+ann+`":{"policy":"deny"},`)
+	u.wantRun("", "bob")
+	d.Move(ann, anna)
+	d.SetMembers(team, anna)
+	wantDeny := func() {
+		t.Helper()
+		if check, err := u.to.Access.CheckDirectoryUser(t.Context(), "anna"); err != nil || len(check.Policies) != 2 {
+			t.Errorf("the renamed user: %+v, %v", check, err)
+		}
+	}
+	_, err := u.to.Access.ResolveDirectoryEntity(t.Context(), u.account, access.User, "ldap:anna", true)
+	must(t, err)
+	u.wantRun("", "bob")
+	wantDeny()
+	d.AddUser("ann")
+	d.Delete(bob)
+	d.AddUser("bob")
+	u.wantRun("is now a different LDAP entry", "")
+	wantDeny()
 }

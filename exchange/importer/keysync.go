@@ -120,6 +120,8 @@ func (u *userImport) syncKey(ctx context.Context, key *sourceKey) error {
 			u.addBlocker("access key %s differs from the source and was left unchanged, because it may have been created here: delete it and import again", name)
 		}
 		return nil
+	case isKeyOfAnotherEntry(here, key.user):
+		return u.disableKeyOfAnotherEntry(ctx, key, here)
 	case here.User != key.user.ID:
 		return u.createKey(ctx, key, "move access key "+name+" to user "+key.user.Name, nil, here)
 	}

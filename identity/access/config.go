@@ -49,6 +49,8 @@ type Config struct {
 	Directory *ldap.Directory
 	// TypedNames makes policies see a directory user's name as it was typed at sign-in, as in MinIO.
 	TypedNames bool
+	// MaxDirectoryOutage is how long a directory user keeps access without a refresh. 0 means no limit.
+	MaxDirectoryOutage time.Duration
 	// Level returns the cluster's active protocol level. The default is the highest level.
 	Level func() release.Level
 	// Rand is the source of randomness. The default is crypto/rand.Reader.

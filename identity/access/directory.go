@@ -3,6 +3,7 @@ package access
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -15,8 +16,9 @@ import (
 // The users and groups of an LDAP directory are ordinary entities of the first account, so policies,
 // access keys and the protection of administrators apply to them unchanged. Such an entity is named
 // DirectoryPrefix followed by the key of its DN. It is created when it first signs in or receives a
-// policy. A user's record holds the last known state in the directory, which directorysync.go keeps
-// current. Authorizing a request therefore never waits for the directory.
+// policy, and is renamed with its entry (directorymatch.go). A record holds the last known state in
+// the directory, which directorysync.go keeps current. Authorizing a request therefore never waits for
+// the directory.
 
 // DirectoryPrefix starts the name of each directory user and group. IAM names cannot contain a colon,
 // so older releases reject these entities in an import.
@@ -70,40 +72,38 @@ type directorySession struct {
 }
 
 // directoryEntity returns the directory entity with the given name. A user can also be specified as
-// DirectoryPrefix followed by the user's main name.
+// DirectoryPrefix followed by the user's main name. A former DN is accepted until another record has it.
 func (s *snapshot) directoryEntity(account string, kind Kind, name string) (*Entity, error) {
 	text := name[len(DirectoryPrefix):]
 	if e, ok := s.tables[traits[kind].table].docs[documentName(account, DirectoryName(text))].value.(*Entity); ok {
 		return e, nil
 	}
-	if _, notDN := ldap.Key(text); notDN != nil && kind == User {
-		isMatch := func(u *Entity) bool { return u.LDAP != nil && u.LDAP.HasMainName(text) }
-		if users := listInAccount(s, tableUsers, account, isMatch); len(users) == 1 {
-			return users[0], nil
-		}
+	matches := s.formerOwners(kind, DirectoryName(text))
+	if _, notDN := ldap.Key(text); notDN != nil {
+		matches = s.findInDirectory(kind, byName, ldap.Fold(text))
 	}
-	return nil, errNotFound(kind.String(), name)
-}
-
-// directoryGroupNames returns the document names of a directory user's groups.
-func (e *Entity) directoryGroupNames() (names []string) {
-	if e.LDAP != nil {
-		for _, dn := range e.LDAP.Groups {
-			names = append(names, documentName(e.Account, DirectoryName(dn)))
-		}
+	if present := slices.DeleteFunc(slices.Clone(matches), (*Entity).isMissing); len(present) > 0 {
+		matches = present
 	}
-	return names
+	switch {
+	case len(matches) == 0 || matches[0].Account != account:
+		return nil, errNotFound(kind.String(), name)
+	case len(matches) > 1:
+		return nil, &Error{Code: CodeNoSuchEntity, Missing: kind.String(),
+			Message: fmt.Sprintf("The name %s is ambiguous. Specify a full name, such as %s or %s.", name, matches[0].Name, matches[1].Name)}
+	}
+	return matches[0], nil
 }
 
 // groupIDs returns the IDs of a user's groups. For a directory user, it omits the groups that have no
 // record, and returns "" for each unreadable record.
 func (s *snapshot) groupIDs(e *Entity) []string {
 	ids := slices.Clip(e.Groups)
-	for _, name := range e.directoryGroups {
-		if r, exists := s.tables[tableGroups].docs[name]; exists && r.value == nil {
+	for _, group := range e.directoryGroups {
+		if r, exists := s.tables[tableGroups].docs[documentName(e.Account, group.name)]; exists && r.value == nil {
 			ids = append(ids, "")
-		} else if exists {
-			ids = append(ids, r.value.(*Entity).ID)
+		} else if g := s.grantingGroup(group); g != nil {
+			ids = append(ids, g.ID)
 		}
 	}
 	return ids
@@ -122,10 +122,11 @@ func (s *snapshot) isDirectorySessionValid(d *directorySession) bool {
 	return e != nil && e.LDAP != nil && !s.isSuspended(e) && e.LDAP.UUID == d.UUID
 }
 
-// isOrphaned reports whether k was created for an earlier entry with the DN of its user.
+// isOrphaned reports whether k was created for an entry whose DN has passed to another entry. Release
+// 0.5.0 gave the record to the new entry.
 func (s *snapshot) isOrphaned(k *Key) bool {
 	e := s.byID[k.User]
-	return k.UUID != "" && e != nil && e.LDAP != nil && e.LDAP.UUID != k.UUID
+	return e != nil && e.LDAP != nil && (e.isReplaced() || k.UUID != "" && e.LDAP.UUID != k.UUID)
 }
 
 // withEffectiveStatus returns k, or an inactive copy if k is orphaned.
@@ -147,6 +148,9 @@ func (s *snapshot) setDirectoryUser(i *Identity, e *Entity, spelling string) {
 		tags["ldap:groups"] = e.LDAP.Groups
 	}
 	i.Caveats = newCaveats(tags)
+	if i.Caveats.Former = s.formerValues(e); e.LDAP.Incomplete != "" {
+		i.Caveats.Partial = "ldap:groups"
+	}
 	maps.Copy(tags, tagConditionKeys(principalTag, e.Tags))
 	i.Tags, i.directory = tags, &directorySession{User: e.ID, UUID: e.LDAP.UUID}
 	// As in MinIO, aws:username is the same as ldap:username, unless that would expose the data of a
@@ -192,7 +196,7 @@ var ownKeyActions = map[string]string{
 // a leaked key cannot create others.
 func (i *Identity) MayManageOwnKeys(operation string, keys map[string][]string, now time.Time) bool {
 	adminAction, ok := ownKeyActions[operation]
-	if !ok || !i.IsDirectorySignIn() || len(i.Policies) == 0 || len(i.Session) > 0 {
+	if !ok || !i.IsDirectorySignIn() || !i.hasGrants || len(i.Session) > 0 {
 		return false
 	}
 	all := map[string][]string{}

@@ -135,7 +135,7 @@ func TestReusedDNDoesNotReviveCredentials(t *testing.T) {
 	}
 	newcomer := f.store.WithCaller(t.Context(), sessionIdentityOf(t, f.store, must[Session](t)(f.signIn("ann"))))
 	wantCode(t, f.store.SetKeyActive(newcomer, f.account, "ldap:ann", key, true), CodeAccessDenied)
-	check(t, f.store.DeleteKey(newcomer, f.account, "ldap:ann", key))
+	wantCode(t, f.store.DeleteKey(newcomer, f.account, "ldap:ann", key), CodeNoSuchEntity)
 	if f.store.resolveReference(f.store.state.Load().snapshot, &rule) != nil {
 		t.Error("a rule of the former user runs as the new user")
 	}
@@ -213,19 +213,12 @@ func TestRoleSessionsEndWithTheirDirectoryUser(t *testing.T) {
 func TestDirectoryOutagesKeepAccess(t *testing.T) {
 	f := newDirectoryFixture(t)
 	_, state := f.credentials()
-	var extra []string
 	for _, c := range []struct {
 		want        string
 		start, stop func()
 	}{
 		{"connection refused", f.Stop, f.Start},
 		{"lookup account", func() { f.Set(ldaptest.LookupDN, "userPassword", "x") }, func() { f.Set(ldaptest.LookupDN, "userPassword", ldaptest.LookupPassword) }},
-		{"cannot search for groups", func() { f.Set(ldaptest.Groups, "description", "hidden") }, func() { f.Set(ldaptest.Groups, "description") }},
-		{"size limit exceeded", func() {
-			for i := range ldaptest.SizeLimit {
-				extra = append(extra, f.AddGroup(fmt.Sprint("g", i), f.ann))
-			}
-		}, func() { f.Delete(extra[0]) }},
 	} {
 		c.start()
 		if f.wait(15 * time.Minute); state() != "allowed" || !strings.Contains(f.problems(), c.want) {
@@ -239,7 +232,7 @@ func TestDirectoryOutagesKeepAccess(t *testing.T) {
 	}
 	f.Set(ldaptest.Groups, "description", "hidden")
 	f.Disable(f.ann)
-	if f.wait(time.Minute); state() != "invalid" {
+	if f.wait(grouplessRefreshInterval); state() != "invalid" {
 		t.Errorf("a disabled user is %s while the groups are unreadable", state())
 	}
 }

@@ -5,14 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"holdfast/identity/ldap"
 	"holdfast/internal/release"
 )
 
-// This file queries the directory, and stores the results as users and groups.
+// This file queries the directory for sign-ins and for administrative requests.
 
 // requireDirectory returns an error unless the cluster can have directory users.
 func (s *Store) requireDirectory() error {
@@ -36,24 +35,12 @@ func (s *Store) NewDirectorySession(ctx context.Context, address, name, password
 		return u, Session{}, newError(CodeAccessDenied, "The user name or password is wrong, or the account is disabled.")
 	case errors.Is(err, ldap.ErrThrottled):
 		return nil, Session{}, newError(CodeThrottling, "Too many sign-ins have failed for this user name or from this address. Try again in a few minutes.")
-	case err != nil: // the details are not for an anonymous client
-		s.cfg.Logger.Warn("cannot sign in an LDAP user", "error", err)
-		return nil, Session{}, newError(CodeUnavailable, "Sign-in failed because the LDAP directory is unavailable. Try again later. "+
-			"An administrator can find the cause with \"holdfast admin ldap check\".")
+	case err != nil:
+		return nil, Session{}, s.signInUnavailable(err.Error())
 	}
-	n, err := s.currentSnapshot(ctx)
+	e, err := s.admitDirectoryUser(ctx, u)
 	if err != nil {
 		return u, Session{}, err
-	}
-	e, known := s.withDirectoryState(n, u)
-	hasPolicies := len(n.effectivePolicies(e)) > 0
-	if known || hasPolicies { // users without a policy must not use up the quota
-		if e, err = s.saveDirectoryUser(AsRoot(ctx), u); err != nil {
-			return u, Session{}, err
-		}
-	}
-	if !hasPolicies {
-		return u, Session{}, newError(CodeAccessDenied, "No policy is attached to %s or to any of its groups. Ask an administrator for access.", u.DN)
 	}
 	c := claims{Account: e.Account, Entity: e.ID, Directory: &directorySession{User: e.ID, UUID: e.LDAP.UUID}}
 	if s.cfg.TypedNames {
@@ -64,68 +51,42 @@ func (s *Store) NewDirectorySession(ctx context.Context, address, name, password
 	return u, session, err
 }
 
-// withDirectoryState returns a copy of a user's record with the given state, and reports whether the
-// record exists.
-func (s *Store) withDirectoryState(snap *snapshot, u *ldap.User) (e *Entity, exists bool) {
-	state := *u
-	e, err := snap.entity(s.root.Account.ID, User, DirectoryName(u.DN))
-	if exists = err == nil && e.LDAP != nil; exists {
-		state.UUID = cmp.Or(state.UUID, e.LDAP.UUID)
-		if state.Inactive != "" { // an administrator stays protected
-			state.Groups = e.LDAP.Groups
-		}
-		e = e.clone()
-	} else {
-		e = &Entity{Kind: User, Account: s.root.Account.ID, Name: DirectoryName(u.DN)}
-	}
-	e.LDAP = &state
-	e.compile(s.cfg.Logger)
-	return e, exists
+// signInUnavailable logs the cause of a failed sign-in, and returns an error for an anonymous client.
+func (s *Store) signInUnavailable(cause string) error {
+	s.cfg.Logger.Warn("cannot sign in an LDAP user", "error", cause)
+	return newError(CodeUnavailable, "Sign-in failed because the LDAP directory is unavailable. Try again later. "+
+		"An administrator can find the cause with \"holdfast admin ldap check\".")
 }
 
-// saveDirectoryUser creates or updates the record of a directory user.
-func (s *Store) saveDirectoryUser(ctx context.Context, u *ldap.User) (*Entity, error) {
-	e, err := s.updateDirectoryUser(ctx, u)
-	if IsNotFound(err) {
-		e, err = s.createEntity(ctx, Entity{Kind: User, Account: s.root.Account.ID, Name: DirectoryName(u.DN), LDAP: u})
-	}
-	if isConflict(err) { // a concurrent sign-in has created the record
-		return s.updateDirectoryUser(ctx, u)
-	}
-	return e, err
-}
-
-func isConflict(err error) bool {
-	e, ok := AsError(err)
-	return ok && e.Code == CodeAlreadyExists
-}
-
-// updateDirectoryUser stores the state of a directory user in an existing record, if it has changed.
-func (s *Store) updateDirectoryUser(ctx context.Context, u *ldap.User) (*Entity, error) {
+// admitDirectoryUser stores the state of an authenticated user, and returns the record if the user may
+// have a session.
+func (s *Store) admitDirectoryUser(ctx context.Context, u *ldap.User) (*Entity, error) {
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	e, exists := s.withDirectoryState(n, u)
-	if !exists {
-		return nil, errNotFound(User.String(), e.Name)
+	var renamed []*Entity
+	for _, ref := range u.GroupRefs() {
+		if g := n.ownRecord(Group, newEntryKey(ref)); g != nil && g.LDAP.DN != ref.DN {
+			renamed = append(renamed, g)
+		}
 	}
-	old := n.byID[e.ID]
-	if sameRecord(old.LDAP, e.LDAP) {
-		return old, nil
+	_, _ = s.refreshDirectoryEntities(ctx, renamed, false) // after a failure, a group only restricts
+	if n, err = s.currentSnapshot(ctx); err != nil {
+		return nil, err
 	}
-	// The log is the only record of a change that comes from the directory.
-	s.cfg.Logger.Info("an LDAP user has changed in the directory", "user", e.Name, "inactive", e.LDAP.Inactive, "replaced", e.LDAP.UUID != old.LDAP.UUID,
-		"joined", difference(e.LDAP.Groups, old.LDAP.Groups), "left", difference(old.LDAP.Groups, e.LDAP.Groups))
-	return e, s.updateEntity(ctx, e.Account, User, e.Name, func(_ *snapshot, current *Entity) error {
-		current.LDAP = e.LDAP
-		return nil
-	})
-}
-
-// difference returns the elements of a that are not in b.
-func difference(a, b []string) []string {
-	return slices.DeleteFunc(slices.Clone(a), func(s string) bool { return slices.Contains(b, s) })
+	old, e := s.withDirectoryState(n, User, u, nil)
+	hasPolicies := len(n.effectivePolicies(e)) > 0
+	if e.LDAP.Inactive != "" || u.Incomplete != "" && !hasPolicies {
+		return nil, s.signInUnavailable(cmp.Or(e.LDAP.Inactive, u.Incomplete))
+	}
+	if old != nil || hasPolicies { // users without a policy must not use up the quota
+		e, err = s.saveDirectoryState(ctx, User, u)
+	}
+	if err == nil && !hasPolicies {
+		err = newError(CodeAccessDenied, "No policy is attached to %s or to any of its groups. Ask an administrator for access.", u.DN)
+	}
+	return e, err
 }
 
 // LookUpDirectoryEntity queries the directory for a user or group of the first account. name is
@@ -139,63 +100,86 @@ func (s *Store) LookUpDirectoryEntity(ctx context.Context, k Kind, name string) 
 	if err != nil {
 		return nil, err
 	}
-	text, u := strings.TrimSpace(name[len(DirectoryPrefix):]), &ldap.User{}
+	var u *ldap.User
+	text := strings.TrimSpace(name[len(DirectoryPrefix):])
 	if k == User {
 		u, err = s.cfg.Directory.LookUpUser(ctx, text)
 	} else if _, err = ldap.Key(text); err != nil {
 		return nil, newError(CodeValidation, "A directory group must be specified by its DN: %v.", err)
 	} else {
-		u.DN, err = s.cfg.Directory.LookUpGroup(ctx, text)
+		u, err = s.cfg.Directory.LookUpGroup(ctx, text)
 	}
 	switch {
 	case errors.Is(err, ldap.ErrNotFound):
 		return nil, &Error{Code: CodeNoSuchEntity, Missing: k.String(), Message: fmt.Sprintf("The directory has no unique %s %.300q that matches --ldap-%[1]s-base and --ldap-%[1]s-filter.", k, text)}
 	case err != nil:
 		return nil, newError(CodeDirectoryFailure, "Cannot query the LDAP directory: %v", err)
-	case k == User:
-		e, _ := s.withDirectoryState(n, u)
-		return e, nil
 	}
-	if e, err := n.entity(s.root.Account.ID, Group, DirectoryName(u.DN)); err == nil {
-		return e, nil
-	}
-	return &Entity{Kind: Group, Account: s.root.Account.ID, Name: DirectoryName(u.DN), LDAP: u}, nil
+	_, e, _ := s.previewDirectoryState(ctx, n, k, u)
+	return e, nil
 }
 
 // SaveDirectoryEntity creates or updates the record for a result of LookUpDirectoryEntity.
 func (s *Store) SaveDirectoryEntity(ctx context.Context, e *Entity) (*Entity, error) {
-	switch {
-	case e.Kind == User:
-		// The state comes from the directory, so the caller needs no privileges to store it.
-		return s.saveDirectoryUser(AsRoot(ctx), e.LDAP)
-	case e.ID != "":
-		return e, nil
+	return s.saveDirectoryState(ctx, e.Kind, e.LDAP)
+}
+
+// MissingDirectoryUser returns an argument for SaveDirectoryEntity that reserves a DN without an entry.
+func MissingDirectoryUser(account, dn string) *Entity {
+	return &Entity{Kind: User, Account: account, Name: DirectoryName(dn), LDAP: &ldap.User{DN: dn, Inactive: reasonMissing}}
+}
+
+// FormerDirectoryOwners returns the users or groups that had a DN before they were renamed or replaced.
+func (s *Store) FormerDirectoryOwners(ctx context.Context, k Kind, dn string) ([]*Entity, error) {
+	n, err := s.currentSnapshot(ctx)
+	if err != nil {
+		return nil, err
 	}
-	created, err := s.createEntity(ctx, *e)
-	if isConflict(err) {
-		return s.Get(ctx, e.Account, Group, e.Name)
-	}
-	return created, err
+	return n.formerOwners(k, DirectoryName(dn)), nil
 }
 
 // ResolveDirectoryEntity is like Get for a directory user or group, but also accepts every spelling
 // that the directory accepts. If create is set, it creates a missing record. It needs no directory
 // for the DN of an existing record, so that policies can be changed during an outage.
 func (s *Store) ResolveDirectoryEntity(ctx context.Context, account string, k Kind, name string, create bool) (*Entity, error) {
-	e, notFound := s.Get(ctx, account, k, name)
-	_, notDN := ldap.Key(name[len(DirectoryPrefix):])
-	// A user name may have passed to another entry, which must then get the permissions.
-	if notFound == nil && (notDN == nil || !create) || notFound != nil && (!IsNotFound(notFound) || account != s.root.Account.ID) {
-		return e, notFound
+	stored, notFound := s.Get(ctx, account, k, name)
+	if notFound == nil && !create || notFound != nil && (!IsNotFound(notFound) || account != s.root.Account.ID) {
+		return stored, notFound
 	}
+	// The name or DN may have passed to another entry, which must then get the permissions.
 	e, err := s.LookUpDirectoryEntity(ctx, k, name)
 	switch {
-	case err != nil || e.ID != "":
-		return e, err
-	case !create:
+	case err != nil && stored != nil && stored.Name == DirectoryName(name[len(DirectoryPrefix):]):
+		return stored, nil
+	case err != nil:
+		return nil, err
+	case e.ID == "" && !create:
 		return nil, notFound
 	}
 	return s.SaveDirectoryEntity(ctx, e)
+}
+
+// findKeySuccessor returns the user who gets an orphaned key when it is enabled, and the name of the
+// key's present owner. user can name either of them. For any other key, it returns user and nil.
+func (s *Store) findKeySuccessor(ctx context.Context, account, user, accessKey string) (string, *Entity, error) {
+	n, err := s.currentSnapshot(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	k, ok := n.tables[tableKeys].docs[accessKey].value.(*Key)
+	if !ok || !n.isOrphaned(k) {
+		return user, nil, nil
+	}
+	owner := n.byID[k.User]
+	name := DirectoryName(owner.directoryRef().DN)
+	if named, err := n.entity(account, User, user); err != nil || named != owner && named.Name != name {
+		return user, nil, err
+	}
+	if who, _ := ctx.Value(callerKey{}).(caller); !who.root {
+		return "", nil, newError(CodeAccessDenied, "The key belongs to an earlier directory entry with the same DN, so only root can enable it.")
+	}
+	successor, err := s.ResolveDirectoryEntity(ctx, account, User, name, true)
+	return owner.Name, successor, err
 }
 
 // errDirectoryManaged is the error for a change that only the directory can make.

@@ -17,9 +17,9 @@ import (
 	"holdfast/meta/documents"
 )
 
-// A refresh compares the records of all directory users with the directory. It deletes nothing: a user
-// who is missing or disabled is marked as inactive until the directory has the user again. If the
-// directory fails, users keep their last known state.
+// A refresh compares the records of all directory groups and users with the directory. It deletes
+// nothing: a user who is missing or disabled is marked as inactive until the directory has the user
+// again. If the directory fails, users keep their last known state for Config.MaxDirectoryOutage.
 //
 // Any node that can reach the directory starts a refresh when one is due, so a node without a route to
 // the directory cannot prevent it. Overlapping refreshes are harmless.
@@ -28,6 +28,9 @@ const (
 	directoryProbeInterval   = 20 * time.Second
 	directoryRefreshInterval = time.Minute
 	directoryRefreshTimeout  = 4 * time.Minute
+	// grouplessRefreshInterval applies to a node that cannot find a group base. Such a node confirms no
+	// memberships, so it must not refresh while another node does.
+	grouplessRefreshInterval = 3 * time.Minute
 	// maxDirectoryAge is the time within which a change in the directory must take effect.
 	maxDirectoryAge = 10 * time.Minute
 	// emptyDirectoryGrace is how long a directory without any user counts as an outage. After that,
@@ -69,52 +72,28 @@ func (s *Store) RunDirectory(ctx context.Context) {
 	}
 }
 
-// DirectoryProblems describes the failures of this node's directory servers and of the last refresh.
-// It does not block.
-func (s *Store) DirectoryProblems() (problems []string) {
-	if s.cfg.Directory == nil {
-		if n := s.state.Load(); n != nil && slices.ContainsFunc(s.directoryUsers(n.snapshot), func(u *Entity) bool { return u.LDAP.Inactive == "" }) {
-			return []string{"it has no --ldap-url, so it rejects the sessions and access keys of the cluster's LDAP users"}
-		}
-		return nil
-	}
-	for _, server := range s.cfg.Directory.Status() {
-		if server.Err != nil {
-			problems = append(problems, fmt.Sprintf("it cannot use the LDAP server %s: %v", server.URL, server.Err))
-		}
-	}
-	if n := s.state.Load(); n != nil {
-		if keys := collectRecords(n.snapshot, tableKeys, n.tables[tableKeys].names, func(k *Key) bool { return k.Active && n.isOrphaned(k) }); len(keys) > 0 {
-			problems = append(problems, fmt.Sprintf("the LDAP entries of %d access keys were replaced, for example for %s of %s: delete each key, or enable it as root if the person is the same",
-				len(keys), keys[0].AccessKey, n.byID[keys[0].User].Name))
-		}
-	}
-	s.directory.mu.Lock()
-	defer s.directory.mu.Unlock()
-	if s.directory.problem != "" {
-		problems = append(problems, s.directory.problem)
-	}
-	return problems
+func (s *Store) directoryEntities(snap *snapshot, k Kind) []*Entity {
+	return listInAccount(snap, traits[k].table, s.root.Account.ID, func(e *Entity) bool { return e.LDAP != nil })
 }
 
-func (s *Store) directoryUsers(snap *snapshot) []*Entity {
-	return listInAccount(snap, tableUsers, s.root.Account.ID, func(u *Entity) bool { return u.LDAP != nil })
-}
-
-// probeDirectory reports whether a refresh can run, and whether it must treat all users as removed.
-func (s *Store) probeDirectory(ctx context.Context) (usable, empty bool) {
+// probeDirectory returns the interval at which this node can refresh, or 0 if it cannot. It also
+// reports whether a refresh must treat all users as removed.
+func (s *Store) probeDirectory(ctx context.Context) (interval time.Duration, empty bool) {
 	err := s.cfg.Directory.Probe(ctx)
 	m, now := &s.directory, s.cfg.Now()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !errors.Is(err, ldap.ErrEmpty) {
+	if m.emptySince = cmp.Or(m.emptySince, now); !errors.Is(err, ldap.ErrEmpty) {
 		m.emptySince = time.Time{}
-		// Without the groups, a refresh can still find the users who were removed.
-		return err == nil || errors.Is(err, ldap.ErrNoGroupBase), false
 	}
-	m.emptySince = cmp.Or(m.emptySince, now)
-	empty = now.Sub(m.emptySince) >= emptyDirectoryGrace
-	return empty, empty
+	empty = !m.emptySince.IsZero() && now.Sub(m.emptySince) >= emptyDirectoryGrace
+	switch {
+	case err == nil || empty:
+		return directoryRefreshInterval, empty
+	case errors.Is(err, ldap.ErrNoGroupBase):
+		return grouplessRefreshInterval, false
+	}
+	return 0, false
 }
 
 var errNotDue = errors.New("access: no refresh is due")
@@ -127,19 +106,21 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 			s.setDirectoryProblem(&directoryRefresh{Error: "LDAP users keep their previous access, because the metadata cannot be updated: " + err.Error()})
 		}
 	}()
-	usable, empty := s.probeDirectory(ctx)
+	interval, empty := s.probeDirectory(ctx)
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
 		return err
 	}
-	users := s.directoryUsers(n)
-	if len(users) == 0 {
+	users, groups := s.directoryEntities(n, User), s.directoryEntities(n, Group)
+	if len(users)+len(groups) == 0 {
 		s.setDirectoryProblem(&directoryRefresh{})
 		return nil
 	}
+	var previous time.Time
 	err = s.updateDirectoryRefresh(ctx, func(r *directoryRefresh, now time.Time) error {
+		previous = r.Finished
 		// A node with a wrong setting or an empty replica must not suspend the users of the others.
-		if !usable || now.Sub(r.Started).Abs() < directoryRefreshInterval || empty && now.Sub(r.SawUsers).Abs() < emptyDirectoryGrace {
+		if interval == 0 || now.Sub(r.Started).Abs() < interval || empty && now.Sub(r.SawUsers).Abs() < emptyDirectoryGrace {
 			return errNotDue
 		}
 		if r.Started = now; !empty {
@@ -147,19 +128,22 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 		}
 		return nil
 	})
-	if errors.Is(err, errNotDue) {
+	switch {
+	case errors.Is(err, errNotDue) && interval == 0:
+		return s.expireDirectoryUsers(ctx, users, previous, false)
+	case errors.Is(err, errNotDue):
 		return nil
-	} else if err != nil {
+	case err != nil:
 		return err
 	}
-	failure := s.refreshDirectoryUsers(ctx, users, empty)
-	if failure == nil && empty {
-		failure = errors.New("all LDAP users have lost their access until the directory returns them again")
-	} else if failure == nil {
-		failure = s.checkDirectoryGroups(ctx, n)
+	failure := errors.New("all LDAP users have lost their access until the directory returns them again")
+	if !empty {
+		_, failure = s.refreshDirectoryEntities(ctx, groups, false)
 	}
-	if ctx.Err() != nil {
-		return ctx.Err()
+	failed, userFailure := s.refreshDirectoryEntities(ctx, users, empty)
+	failure = cmp.Or(userFailure, failure)
+	if err := cmp.Or(ctx.Err(), s.expireDirectoryUsers(ctx, failed, previous, true)); err != nil {
+		return err
 	}
 	return s.updateDirectoryRefresh(ctx, func(r *directoryRefresh, now time.Time) error {
 		if r.Finished, r.Error = now, ""; failure != nil {
@@ -169,18 +153,27 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 	})
 }
 
-// checkDirectoryGroups returns an error if a group with policies is not in the directory. The group may
-// have been renamed, and its members have then lost its Deny statements.
-func (s *Store) checkDirectoryGroups(ctx context.Context, snap *snapshot) error {
-	var dns []string
-	for _, g := range listInAccount(snap, tableGroups, s.root.Account.ID, func(g *Entity) bool { return g.LDAP != nil && len(snap.effectivePolicies(g)) > 0 }) {
-		dns = append(dns, g.LDAP.DN)
-	}
-	ctx, cancel := context.WithTimeout(ctx, directoryRefreshInterval)
-	defer cancel()
-	missing, err := s.cfg.Directory.MissingGroups(ctx, dns)
-	if err == nil && len(missing) > 0 {
-		err = fmt.Errorf("the directory lacks %d of the groups that have policies, for example %s: detach the policies, and attach them to the new DN if the group has moved", len(missing), missing[0])
+// exceedsMaxOutage reports whether a state that was confirmed at the given time has expired.
+func (s *Store) exceedsMaxOutage(confirmed time.Time) bool {
+	return s.cfg.MaxDirectoryOutage > 0 && s.cfg.Now().Sub(confirmed) > s.cfg.MaxDirectoryOutage
+}
+
+// expireDirectoryUsers marks users as inactive if their state has expired. refreshed is the end of the
+// last refresh. If missed is set, a newer refresh has failed for the users, so their records must hold
+// the age of their state.
+func (s *Store) expireDirectoryUsers(ctx context.Context, users []*Entity, refreshed time.Time, missed bool) (err error) {
+	for _, e := range users {
+		confirmed := cmp.Or(e.LDAP.StaleSince, refreshed)
+		if e.Created.After(confirmed) {
+			confirmed = e.Created
+		}
+		if expired := s.exceedsMaxOutage(confirmed); e.LDAP.Inactive == "" && (expired || missed) {
+			err = cmp.Or(err, s.editDirectoryState(ctx, e, func(u *ldap.User) {
+				if u.StaleSince = confirmed; expired {
+					u.Inactive = "the directory has not confirmed the user within --ldap-max-outage"
+				}
+			}))
+		}
 	}
 	return err
 }
@@ -198,64 +191,87 @@ func (s *Store) updateDirectoryRefresh(ctx context.Context, edit func(r *directo
 
 func (s *Store) setDirectoryProblem(r *directoryRefresh) {
 	problem := r.Error
-	if !r.Finished.IsZero() && s.cfg.Now().Sub(r.Finished) > maxDirectoryAge {
-		problem = "LDAP users keep the access that they had at " + r.Finished.Format(time.DateTime) + " UTC, because no node has reached the directory since"
+	since := "no node has reached the directory since " + r.Finished.Format(time.DateTime) + " UTC"
+	switch {
+	case r.Finished.IsZero():
+	case s.exceedsMaxOutage(r.Finished):
+		problem = "LDAP users have lost their access, because " + since + ", which exceeds --ldap-max-outage"
+	case s.cfg.Now().Sub(r.Finished) > maxDirectoryAge:
+		if problem = since + ", so LDAP users keep the access that they had then"; s.cfg.MaxDirectoryOutage > 0 {
+			problem += ", until " + r.Finished.Add(s.cfg.MaxDirectoryOutage).Format(time.DateTime) + " UTC (--ldap-max-outage)"
+		}
 	}
 	s.directory.mu.Lock()
 	defer s.directory.mu.Unlock()
 	s.directory.problem = problem
 }
 
-// refreshDirectoryUsers updates the records of the users. A failure for one user does not affect the
-// others. If empty is set, it marks all users as inactive.
-func (s *Store) refreshDirectoryUsers(ctx context.Context, users []*Entity, empty bool) error {
-	ctx, cancel := context.WithTimeout(AsRoot(ctx), directoryRefreshTimeout)
+// refreshDirectoryEntities updates records of one kind, and returns the records for which it failed. A
+// failure does not affect the other records. If empty is set, it marks all records as missing.
+func (s *Store) refreshDirectoryEntities(ctx context.Context, records []*Entity, empty bool) (failed []*Entity, err error) {
+	ctx, cancel := context.WithTimeout(ctx, directoryRefreshTimeout)
 	defer cancel()
-	// If the directory is too slow, a different part of the users is missed each time.
-	rand.Shuffle(len(users), func(i, j int) { users[i], users[j] = users[j], users[i] })
-	errs := make([]error, len(users))
+	// If the directory is too slow, a different part of the records is missed each time. Inactive records
+	// come last, because the search for a missing UUID is slow without an index.
+	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
+	slices.SortStableFunc(records, func(a, b *Entity) int { return cmp.Compare(a.LDAP.Inactive, b.LDAP.Inactive) })
+	errs := make([]error, len(records))
 	var all errgroup.Group
 	all.SetLimit(directoryConcurrency)
-	for first := 0; first < len(users); first += directoryBatchSize {
+	for first := 0; first < len(records); first += directoryBatchSize {
 		all.Go(func() error {
-			end := min(first+directoryBatchSize, len(users))
-			s.refreshDirectoryBatch(ctx, users[first:end], errs[first:end], empty)
+			end := min(first+directoryBatchSize, len(records))
+			s.refreshDirectoryBatch(ctx, records[first:end], errs[first:end], empty)
 			return nil
 		})
 	}
 	_ = all.Wait() // the errors are in errs
-	first := slices.IndexFunc(errs, func(err error) bool { return err != nil })
-	if first < 0 {
-		return nil
+	for i, e := range records {
+		if errs[i] != nil {
+			failed = append(failed, e)
+		}
 	}
-	example := fmt.Errorf("%s: %w", users[first].Name, errs[first])
-	failed := len(slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
-	return fmt.Errorf("%d of %d LDAP users keep their previous access, because they cannot be refreshed; for example %w", failed, len(users), example)
+	if len(failed) == 0 {
+		return nil, nil
+	}
+	return failed, fmt.Errorf("%d of %d LDAP %ss cannot be refreshed; for example %s: %w", len(failed), len(records), failed[0].Kind, failed[0].Name, cmp.Or(errs...))
 }
 
-func (s *Store) refreshDirectoryBatch(ctx context.Context, users []*Entity, errs []error, empty bool) {
-	results, failure := make([]ldap.Result, len(users)), error(nil)
+func (s *Store) refreshDirectoryBatch(ctx context.Context, records []*Entity, errs []error, empty bool) {
+	results, failure := make([]ldap.Result, len(records)), error(nil)
 	if !empty {
-		dns := make([]string, len(users))
-		for i, u := range users {
-			dns[i] = u.LDAP.DN
+		refs := make([]ldap.Ref, len(records))
+		for i, e := range records {
+			if refs[i] = e.directoryRef(); !e.followsUUID() {
+				refs[i].UUID = ""
+			}
 		}
-		results, failure = s.cfg.Directory.LookUpUsers(ctx, dns...)
+		results, failure = s.lookUpEntries(ctx, records[0].Kind, refs...)
 	}
-	for i, old := range users {
-		if i >= len(results) {
-			errs[i] = failure
-			continue
-		}
-		u := results[i].User
-		if errs[i] = results[i].Err; errs[i] != nil {
-			continue
-		}
-		if u == nil || DirectoryName(u.DN) != old.Name {
-			u = &ldap.User{DN: old.LDAP.DN, Names: old.LDAP.Names, Inactive: "the directory has no such user"}
-		}
-		if _, err := s.updateDirectoryUser(ctx, u); !IsNotFound(err) { // root may have deleted the record
-			errs[i] = err
+	for i, old := range records {
+		if errs[i] = failure; i < len(results) {
+			errs[i] = s.applyLookup(ctx, old, results[i])
 		}
 	}
+}
+
+// applyLookup stores the result of looking up a record's entry. Unless the result confirms the record
+// and can be stored, the record becomes inactive.
+func (s *Store) applyLookup(ctx context.Context, old *Entity, r ldap.Result) error {
+	err := r.Err
+	if r.User != nil && (!old.isReplaced() || r.User.UUID == old.LDAP.UUID) {
+		var e *Entity
+		if e, err = s.updateDirectoryState(ctx, old.Kind, r.User); err == nil && e.ID == old.ID {
+			return nil
+		}
+	}
+	return cmp.Or(err, s.editDirectoryState(ctx, old, func(u *ldap.User) {
+		switch {
+		case old.isMissing():
+		case err != nil:
+			u.Inactive = "the entry cannot be refreshed; see the cluster's status"
+		default: // if the entry owns another record, this duplicate must never become active
+			u.Inactive, u.Tracked = reasonMissing, r.User == nil || r.User.UUID != u.UUID
+		}
+	}))
 }

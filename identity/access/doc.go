@@ -69,6 +69,7 @@ type Identity struct {
 	claims *claims // nil unless the identity is a session
 
 	directory *directorySession // the directory user from whom the credentials are derived, or nil
+	hasGrants bool              // whether a directory user has policies other than restrictions
 
 	usage     *keyUsage // last use of the access key; nil for sessions
 	secretMAC []byte    // MAC of the secret key; stored in session tokens to detect a changed secret

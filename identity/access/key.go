@@ -272,6 +272,13 @@ func (s *Store) SetKeyActive(ctx context.Context, account, user, accessKey strin
 
 // ChangeKey updates an access key of the named user. An empty name selects the account's root user.
 func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, change KeyChange) error {
+	var successor *Entity
+	if change.Active != nil && *change.Active {
+		var err error
+		if user, successor, err = s.findKeySuccessor(ctx, account, user, accessKey); err != nil {
+			return err
+		}
+	}
 	return s.transact(ctx, func(c *changeSet) error {
 		k, err := c.snap.findOwnedKey(account, user, accessKey)
 		if err != nil {
@@ -282,11 +289,8 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 		if change.Active != nil {
 			d.Disabled, d.Paused = !*change.Active, false
 		}
-		if change.Active != nil && *change.Active && c.snap.isOrphaned(k) {
-			if who, _ := ctx.Value(callerKey{}).(caller); !who.root {
-				return newError(CodeAccessDenied, "The key belongs to an earlier directory entry with the same DN, so only root can enable it.")
-			}
-			d.UUID = c.snap.byID[k.User].LDAP.UUID
+		if successor != nil {
+			d.User, d.UUID = successor.ID, successor.LDAP.UUID
 		}
 		if change.Expires != nil {
 			d.Expires = *change.Expires

@@ -66,9 +66,13 @@ type protectedRecords struct {
 }
 
 // isAdministrator reports whether e holds an administrative policy, directly or through a group.
+// An unconfirmed membership counts, because the policy applies again once it is confirmed.
 func (s *snapshot) isAdministrator(e *Entity) bool {
 	return slices.ContainsFunc(e.Attached, s.isAdminAttachment) || slices.ContainsFunc(s.groupIDs(e), func(id string) bool {
 		g := s.byID[id]
+		return g != nil && slices.ContainsFunc(g.Attached, s.isAdminAttachment)
+	}) || slices.ContainsFunc(e.unconfirmedGroups, func(group entryKey) bool {
+		g := s.ownRecord(Group, group)
 		return g != nil && slices.ContainsFunc(g.Attached, s.isAdminAttachment)
 	})
 }
@@ -85,12 +89,9 @@ func (s *snapshot) findProtectedRecords() protectedRecords {
 		if !s.isAdministrator(e) {
 			continue
 		}
-		protect(e)
 		p.hasRoles = p.hasRoles || e.Kind == Role
-		for _, id := range s.groupIDs(e) {
-			if g := s.byID[id]; g != nil {
-				protect(g)
-			}
+		for _, holder := range append(s.policyHolders(e), s.restrictingHolders(e)...) {
+			protect(holder)
 		}
 	}
 	return p
@@ -132,7 +133,7 @@ func (s *snapshot) storesAdministrator(table int, c *metapb.DocumentChange) (boo
 	if err := json.Unmarshal(c.Value, &e); err != nil {
 		return false, fmt.Errorf("access: decode %s: %w", c.Collection, err)
 	}
-	e.directoryGroups = e.directoryGroupNames()
+	e.compileDirectoryState()
 	return s.isAdministrator(&e), nil
 }
 

@@ -136,8 +136,7 @@ type Entity struct {
 	Attached []Attachment      `json:"attached,omitempty"`
 	Tags     []Tag             `json:"tags,omitempty"`
 	Groups   []string          `json:"groups,omitempty"` // group IDs; users only
-	// LDAP is the last known state of a directory user. For a directory group, only its DN is set. It
-	// is nil for other entities.
+	// LDAP is the last known state of a directory user or group. It is nil for other entities.
 	LDAP *ldap.User `json:"ldap,omitempty"`
 
 	// Trust is the trust policy. This field and the following ones apply only to roles.
@@ -152,9 +151,11 @@ type Entity struct {
 	// it never has.
 	Promoted int64 `json:"promoted,omitempty"`
 
-	inlinePolicies  []*policy.Policy // compiled from Inline, sorted by name
-	trust           *policy.Policy
-	directoryGroups []string // document names for LDAP.Groups
+	inlinePolicies []*policy.Policy // compiled from Inline, sorted by name
+	trust          *policy.Policy
+
+	directoryProperties                []directoryProperty // see compileDirectoryState
+	directoryGroups, unconfirmedGroups []entryKey
 }
 
 // ARN returns the entity's ARN.
@@ -185,7 +186,7 @@ func (e *Entity) compile(log *slog.Logger) {
 	for _, name := range e.InlinePolicyNames() {
 		e.inlinePolicies = append(e.inlinePolicies, compileOrDenyAll(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
 	}
-	e.directoryGroups = e.directoryGroupNames()
+	e.compileDirectoryState()
 	if e.Kind == Role {
 		e.trust = compileOrDenyAll(log, e.Trust, e.trustRules())
 	}

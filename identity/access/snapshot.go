@@ -63,6 +63,8 @@ type snapshot struct {
 	canned             map[string]*ManagedPolicy // by ARN
 	adminPolicies      []*ManagedPolicy
 	protected          func() protectedRecords // computed on first use
+	directoryIndex     func() directoryIndex   // computed on first use
+	denialsByPolicy    sync.Map                // cache for denials
 	hasDirectory       bool                    // see Config.Directory
 	hasUnreadableGroup map[string]bool         // by account ID
 	byKey              sync.Map                // cache from access key to *Identity
@@ -73,7 +75,7 @@ type snapshot struct {
 func (s *Store) buildIndexes(snap *snapshot) {
 	snap.accounts, snap.emails, snap.byID, snap.canned = map[string]*Account{}, map[string]*Account{}, map[string]*Entity{}, s.canned
 	snap.adminPolicies, snap.protected = s.adminPolicies, sync.OnceValue(snap.findProtectedRecords)
-	snap.hasDirectory = s.cfg.Directory != nil
+	snap.hasDirectory, snap.directoryIndex = s.cfg.Directory != nil, sync.OnceValue(snap.buildDirectoryIndex)
 	add := func(a *Account) {
 		snap.accounts[a.ID], snap.accounts[a.Canonical] = a, a
 		if a.Email != "" {
@@ -184,6 +186,7 @@ func (s *snapshot) userIdentity(account *Account, user *Entity, usage *keyUsage)
 		Account:   *account, Policies: policies, Tags: tagConditionKeys(principalTag, user.Tags), usage: usage, adminGrants: s.adminGrants(policies),
 	}
 	if user.LDAP != nil {
+		i.Policies, i.hasGrants = append(policies, s.restrictions(user)...), len(policies) > 0
 		s.setDirectoryUser(i, user, "")
 	}
 	return i

@@ -116,6 +116,7 @@ func (s *snapshot) newSubject(identity *Identity, e *Entity) *Subject {
 	if s.isSuspended(e) && e.Kind == User {
 		subject.Unusable = "the user is not active in the LDAP directory"
 	}
+	subject.Origins = s.restrictionOrigins(e)
 	for _, holder := range slices.Backward(s.policyHolders(e)) { // the first holder of a policy wins
 		maps.Copy(subject.Origins, s.policyOrigins(holder))
 	}

@@ -10,6 +10,7 @@ import (
 	"net/url"
 	"regexp"
 	"strings"
+	"time"
 
 	goldap "github.com/go-ldap/ldap/v3"
 
@@ -44,7 +45,12 @@ type Config struct {
 	NestedGroups bool
 	// TypedNames is the value of access.Config.TypedNames.
 	TypedNames bool
+	// MaxOutage is the value of access.Config.MaxDirectoryOutage.
+	MaxOutage time.Duration
 }
+
+// minOutage is the lowest value of Config.MaxOutage. It exceeds the normal time between two refreshes.
+const minOutage = 2 * time.Minute
 
 // Enabled reports whether a directory is configured.
 func (c *Config) Enabled() bool { return len(c.URLs) > 0 }
@@ -62,6 +68,9 @@ func (c *Config) Validate() error {
 	_, filterErr := nameAssertions(c.UserFilter)
 	_, passwordErr := c.bindPassword()
 	errs := []error{serverErr, filterErr, passwordErr, validateBases("--ldap-user-base", c.UserBases)}
+	if c.MaxOutage != 0 && c.MaxOutage < minOutage {
+		errs = append(errs, fmt.Errorf("--ldap-max-outage must be at least %s, or 0 for no limit; got %s", minOutage, c.MaxOutage))
+	}
 	if c.BindDN == "" {
 		errs = append(errs, errors.New("--ldap-bind-dn is missing: set it to the DN of an account that can read users and groups"))
 	}

@@ -132,7 +132,7 @@ func (d *Directory) useServer(ctx context.Context, index int, use func(*conn) er
 		return fmt.Errorf("cannot connect: %w", err)
 	}
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
-	c := &conn{Directory: d, socket: socket, parents: map[string][]string{}}
+	c := &conn{Directory: d, socket: socket, parents: map[string][]Ref{}}
 	defer c.close()
 	if err := c.start(ctx, s); err != nil {
 		return err
@@ -151,7 +151,7 @@ type conn struct {
 	*Directory
 	socket  net.Conn
 	ldap    *goldap.Conn
-	parents map[string][]string // cache from a group's DN to the groups that contain it
+	parents map[string][]Ref // cache from a group's DN to the groups that contain it
 }
 
 func (c *conn) close() {
@@ -256,6 +256,9 @@ func (c *conn) search(base string, scope int, filter string, limit int, attribut
 		}
 		return err
 	})
+	if errors.Is(err, goldap.ErrSizeLimitExceeded) { // the server has ignored the limit
+		err = &resultError{code: goldap.LDAPResultSizeLimitExceeded}
+	}
 	return entries, err
 }
 

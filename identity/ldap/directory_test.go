@@ -89,8 +89,8 @@ func TestSpecialCharactersInNames(t *testing.T) {
 		if err != nil || u.Names[0] != name || len(u.Groups) != 1 {
 			t.Fatalf("%s: got %+v, %v", name, u, err)
 		}
-		if dn, err := d.LookUpGroup(t.Context(), group); dn != u.Groups[0] {
-			t.Errorf("%s: group %q, %v; want %q", name, dn, err, u.Groups[0])
+		if g, err := d.LookUpGroup(t.Context(), group); err != nil || g.Ref() != u.GroupRefs()[0] {
+			t.Errorf("%s: group %+v, %v; want %q", name, g, err, u.Groups[0])
 		}
 		key, _ := ldap.Key(u.DN)
 		if again, err := d.LookUpUser(t.Context(), key); err != nil || again.DN != u.DN || again.Inactive != "" {
@@ -156,18 +156,18 @@ func TestGroups(t *testing.T) {
 	}
 }
 
-func TestTruncatedGroupsAreAnError(t *testing.T) {
+func TestTruncatedGroupsAreIncomplete(t *testing.T) {
 	s := ldaptest.New(t)
 	ann, bob := s.AddUser("ann"), s.AddUser("bob")
 	for i := range ldaptest.SizeLimit + 1 {
 		s.AddGroup(fmt.Sprint("g", i), ann)
 	}
 	d := open(t, s.Config())
-	if u, err := signIn(t, d, "ann"); u != nil || !strings.Contains(fmt.Sprint(err), "size limit exceeded") {
+	if u, err := signIn(t, d, "ann"); err != nil || len(u.Groups) != ldaptest.SizeLimit || !strings.Contains(u.Incomplete, "size limit exceeded") {
 		t.Errorf("got %+v, %v", u, err)
 	}
-	results, err := d.LookUpUsers(t.Context(), ann, bob, "uid=gone,"+ldaptest.People)
-	if err != nil || results[0].Err == nil || results[0].User != nil || results[1].User == nil || results[2] != (ldap.Result{}) {
+	results, err := d.LookUpUsers(t.Context(), ldap.Ref{DN: ann}, ldap.Ref{DN: bob}, ldap.Ref{DN: "uid=gone," + ldaptest.People})
+	if err != nil || results[0].User.Incomplete == "" || results[1].User.Incomplete != "" || results[2] != (ldap.Result{}) {
 		t.Errorf("got %+v, %v", results, err)
 	}
 }

@@ -47,6 +47,19 @@ func Key(dn string) (string, error) {
 	return key, nil
 }
 
+// FirstRDN returns the part of a result of Key that stays the same when the entry moves.
+func FirstRDN(key string) string {
+	for i := 0; i < len(key); i++ {
+		switch key[i] {
+		case '\\':
+			i++
+		case ',':
+			return key[:i]
+		}
+	}
+	return key
+}
+
 func invalidDNError(dn string) error {
 	return fmt.Errorf("%.200q is not a DN such as cn=staff,ou=groups,dc=example,dc=com", dn)
 }

@@ -49,6 +49,9 @@ func checkKeyIsCanonical(t interface{ Fatalf(string, ...any) }, dn string) {
 	if again, _ := Key(key); err == nil && (again != key || strings.ToLower(key) != key) {
 		t.Fatalf("Key(%q) = %q, whose key is %q", dn, key, again)
 	}
+	if first, invalid := goldap.ParseDN(FirstRDN(key)); err == nil && (invalid != nil || len(first.RDNs) != 1) {
+		t.Fatalf("FirstRDN(%q) = %q", key, FirstRDN(key))
+	}
 }
 
 func TestKeyIsCanonical(t *testing.T) {
@@ -85,6 +88,7 @@ func TestValidate(t *testing.T) {
 		"--ldap-url is missing":        func(c *Config) { c.URLs = nil },
 		"ldaps://HOST or":              func(c *Config) { c.URLs = []string{"dc1.example.com:636"} },
 		"nothing else":                 func(c *Config) { c.URLs = []string{"ldaps://user:hunter2@dc1"} },
+		"--ldap-max-outage":            func(c *Config) { c.MaxOutage = time.Minute },
 		"--ldap-ca":                    func(c *Config) { c.CAFile = "/missing" },
 		"--ldap-bind-dn is missing":    func(c *Config) { c.BindDN = "" },
 		"-password-file is missing":    func(c *Config) { c.BindPassword = secret.Text{} },
@@ -111,6 +115,8 @@ func TestInactiveReason(t *testing.T) {
 		"accountExpires=0": "", "accountExpires=9223372036854775807": "", "accountExpires=134116992010000000": "", "accountExpires=134116991990000000": "expired",
 		"pwdAccountLockedTime=000001010000Z": "disabled", "pwdAccountLockedTime=20251231235959Z": "",
 		"pwdEndTime=20251231235959Z": "expired", "pwdEndTime=20260101000001Z": "", "nsaccountlock=TRUE": "disabled", "nsAccountLock=false": "",
+		"krbPrincipalExpiration=20251231235959Z": "expired", "krbPrincipalExpiration=20260101000001Z": "", "krbPrincipalExpiration=19700101000000Z": "",
+		"ak-active=false": "disabled", "ak-active=TRUE": "", "shadowExpire=20454": "expired", "shadowExpire=20455": "", "shadowExpire=0": "", "shadowExpire=-1": "",
 	} {
 		name, value, _ := strings.Cut(attribute, "=")
 		if got := inactiveReason(goldap.NewEntry("cn=a", map[string][]string{name: {value}}), now); !strings.HasSuffix(got, want) || (got == "") != (want == "") {

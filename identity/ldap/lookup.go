@@ -1,26 +1,19 @@
 package ldap
 
 import (
-	"cmp"
 	"context"
-	"encoding/hex"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
 
-	ber "github.com/go-asn1-ber/asn1-ber"
 	goldap "github.com/go-ldap/ldap/v3"
 )
 
 const (
-	// maxGroups is the maximum number of groups of a user, including nested groups.
-	maxGroups = 1000
 	// maxName is the maximum length of a user name in bytes.
 	maxName = 256
 	// maxNames is the maximum number of names that are read from a user's entry.
@@ -30,11 +23,10 @@ const (
 // ErrNotFound means that the directory has no such user or group.
 var ErrNotFound = errors.New("not found in the directory")
 
-// User is the state of a user in the directory. Package access stores it as JSON.
+// User is the state of a user or group in the directory. Package access stores it as JSON.
 type User struct {
 	DN string `json:"dn"`
-	// UUID distinguishes the entry from an earlier one with the same DN. It is empty if the server
-	// does not provide it.
+	// UUID identifies the entry across renames. It is empty if the server does not provide it.
 	UUID string `json:"uuid,omitempty"`
 	// Names lists the names with which the user can sign in, as the directory spells them. The first
 	// is the user's main name.
@@ -43,6 +35,49 @@ type User struct {
 	Groups []string `json:"groups,omitempty"`
 	// Inactive is the reason why the user has no access, or "" if the user is active.
 	Inactive string `json:"inactive,omitempty"`
+	// GroupUUIDs holds the UUID, or "", of each element of Groups. Release 0.5.0 discards this field
+	// and the following ones.
+	GroupUUIDs []string `json:"group_uuids,omitempty"`
+	// InvalidGroups lists the user's groups whose DNs cannot be parsed.
+	InvalidGroups []Ref `json:"invalid_groups,omitempty"`
+	// Incomplete is the reason why the user may have further groups, or "".
+	Incomplete string `json:"incomplete,omitempty"`
+	// Status is StatusHidden, StatusAbsent, or "" if the entry shows whether the account is active.
+	Status string `json:"status,omitempty"`
+
+	// Former lists the entry's earlier names. Package access sets this field and the following ones.
+	Former []Alias `json:"former,omitempty"`
+	// Unconfirmed lists the earlier groups that the user is not known to have left.
+	Unconfirmed []Ref `json:"unconfirmed,omitempty"`
+	// Tracked reports whether a missing entry is still searched for by its UUID.
+	Tracked bool `json:"tracked,omitempty"`
+	// StaleSince is the time at which the state was last confirmed, if a later refresh has failed for it.
+	StaleSince time.Time `json:"stale_since,omitzero"`
+}
+
+// Alias holds the DN and main name that an entry had at one time.
+type Alias struct {
+	DN   string `json:"dn"`
+	Name string `json:"name,omitempty"`
+}
+
+// Ref returns the DN and UUID of the entry.
+func (u *User) Ref() Ref { return Ref{u.DN, u.UUID} }
+
+// GroupRefs returns the DN and UUID of each element of Groups.
+func (u *User) GroupRefs() []Ref {
+	refs := make([]Ref, len(u.Groups))
+	for i, dn := range u.Groups {
+		if refs[i].DN = dn; i < len(u.GroupUUIDs) {
+			refs[i].UUID = u.GroupUUIDs[i]
+		}
+	}
+	return refs
+}
+
+// HasGroupUUID reports whether the directory lists the user in the group with the given UUID.
+func (u *User) HasGroupUUID(uuid string) bool {
+	return uuid != "" && (slices.Contains(u.GroupUUIDs, uuid) || slices.ContainsFunc(u.InvalidGroups, func(g Ref) bool { return g.UUID == uuid }))
 }
 
 // Spelling returns name if it is one of the user's names in any case, and otherwise the main name.
@@ -75,12 +110,18 @@ type Result struct {
 	Err error
 }
 
-// LookUpUsers returns one result for each DN or user name. It fails if no server is usable.
-func (d *Directory) LookUpUsers(ctx context.Context, users ...string) (results []Result, err error) {
+// LookUpUsers returns one result for each user. If a user no longer exists, the result is the entry
+// that now has its DN, if any. If no server is usable, it returns the results so far and an error.
+func (d *Directory) LookUpUsers(ctx context.Context, users ...Ref) ([]Result, error) {
+	return d.lookUpAll(ctx, users, (*conn).lookUpUser)
+}
+
+func (d *Directory) lookUpAll(ctx context.Context, refs []Ref, lookUp func(*conn, Ref) (*User, error)) (results []Result, err error) {
 	err = d.withConn(ctx, func(c *conn) error {
-		for _, user := range users[len(results):] { // continue where the previous server failed
-			u, err := c.lookUpUser(user)
-			if _, usable := errors.AsType[*resultError](err); err != nil && (!usable || isServerFault(err)) {
+		for _, ref := range refs[len(results):] { // continue where the previous server failed
+			u, err := lookUp(c, ref)
+			// A removed user must lose access even if the search for its UUID times out.
+			if err != nil && !isRejection(err) && !errors.Is(err, errUUIDSearch) {
 				return err
 			}
 			results = append(results, Result{u, err})
@@ -90,14 +131,18 @@ func (d *Directory) LookUpUsers(ctx context.Context, users ...string) (results [
 	return results, err
 }
 
-// isServerFault reports whether a server has responded that it cannot handle requests.
-func isServerFault(err error) bool {
-	return hasResult(err, goldap.LDAPResultBusy, goldap.LDAPResultUnavailable, goldap.LDAPResultOther, goldap.LDAPResultOperationsError, goldap.LDAPResultTimeLimitExceeded)
+// isRejection reports whether err is a response that concerns only one request, and not the server.
+func isRejection(err error) bool {
+	_, responded := errors.AsType[*resultError](err)
+	return responded && !hasResult(err, goldap.LDAPResultBusy, goldap.LDAPResultUnavailable, goldap.LDAPResultOther, goldap.LDAPResultOperationsError, goldap.LDAPResultTimeLimitExceeded)
 }
 
 // LookUpUser returns the user with the given DN or name, or ErrNotFound.
 func (d *Directory) LookUpUser(ctx context.Context, user string) (*User, error) {
-	results, err := d.LookUpUsers(ctx, user)
+	return onlyResult(d.LookUpUsers(ctx, Ref{DN: user}))
+}
+
+func onlyResult(results []Result, err error) (*User, error) {
 	switch {
 	case err != nil:
 		return nil, err
@@ -107,50 +152,16 @@ func (d *Directory) LookUpUser(ctx context.Context, user string) (*User, error) 
 	return results[0].User, results[0].Err
 }
 
-// LookUpGroup returns the server's spelling of a group's DN. It returns ErrNotFound unless the entry
-// exists below a group base.
-func (d *Directory) LookUpGroup(ctx context.Context, dn string) (string, error) {
-	var entry *goldap.Entry
-	err := d.withConn(ctx, func(c *conn) (err error) {
-		entry, err = c.readEntry(dn)
-		return err
-	})
-	if err != nil {
-		return "", err
-	}
-	if entry == nil || !isBelow(entry.DN, d.cfg.GroupBases) {
-		return "", ErrNotFound
-	}
-	return normalize(entry.DN)
-}
-
-// MissingGroups returns the DNs for which LookUpGroup would return ErrNotFound.
-func (d *Directory) MissingGroups(ctx context.Context, dns []string) (missing []string, err error) {
-	err = d.withConn(ctx, func(c *conn) error {
-		missing = nil
-		for _, dn := range dns {
-			if entry, err := c.readEntry(dn); err != nil {
-				return err
-			} else if entry == nil || !isBelow(entry.DN, d.cfg.GroupBases) {
-				missing = append(missing, dn)
-			}
-		}
-		return nil
-	})
-	return missing, err
-}
-
-// lookUpUser returns the user with the given DN or name, or nil if there is none.
-func (c *conn) lookUpUser(user string) (*User, error) {
+// lookUpUser returns the user that ref identifies, or nil if there is none. ref.DN can be a user name.
+func (c *conn) lookUpUser(ref Ref) (*User, error) {
 	var entry *goldap.Entry
 	var err error
-	name := user
-	if _, notDN := Key(user); notDN != nil {
+	name := ""
+	if _, notDN := Key(ref.DN); notDN != nil {
+		name = ref.DN
 		entry, err = c.findUser(name)
-	} else if entry, err = c.readEntry(user, c.userAttributes()...); entry != nil && !isBelow(entry.DN, c.cfg.UserBases) {
-		entry = nil
 	} else {
-		name = ""
+		entry, err = c.locate(ref, c.cfg.UserBases, c.userAttributes())
 	}
 	if entry == nil {
 		return nil, err
@@ -159,9 +170,11 @@ func (c *conn) lookUpUser(user string) (*User, error) {
 }
 
 func (c *conn) userAttributes() []string {
-	all := []string{"entryUUID", "objectGUID", "nsUniqueId", "userAccountControl", "accountExpires", "pwdAccountLockedTime", "pwdEndTime", "nsAccountLock"}
+	all := slices.Concat(uuidAttributes, statusAttributes, []string{"sAMAccountName"})
 	for _, a := range c.assertions {
-		all = append(all, a.attribute)
+		if !slices.Contains(all, a.attribute) {
+			all = append(all, a.attribute)
+		}
 	}
 	return all
 }
@@ -195,14 +208,22 @@ func (c *conn) findUser(name string) (*goldap.Entry, error) {
 	return found[0], nil
 }
 
-// parseUser returns the user that an entry describes, without groups.
-func (c *conn) parseUser(entry *goldap.Entry) (*User, error) {
+// parseEntry returns the DN and UUID of an entry.
+func parseEntry(entry *goldap.Entry) (*User, error) {
 	dn, err := normalize(entry.DN)
 	if err != nil {
 		return nil, &resultError{goldap.LDAPResultInvalidDNSyntax, err.Error()}
 	}
-	u := &User{DN: dn, Inactive: inactiveReason(entry, time.Now()), UUID: cmp.Or(
-		hex.EncodeToString(entry.GetEqualFoldRawAttributeValue("objectGUID")), entry.GetEqualFoldAttributeValue("nsUniqueId"), entry.GetEqualFoldAttributeValue("entryUUID"))}
+	return &User{DN: dn, UUID: entryUUID(entry)}, nil
+}
+
+// parseUser returns the user that an entry describes, without groups.
+func (c *conn) parseUser(entry *goldap.Entry) (*User, error) {
+	u, err := parseEntry(entry)
+	if err != nil {
+		return nil, err
+	}
+	u.Inactive, u.Status = inactiveReason(entry, time.Now()), statusVisibility(entry)
 	for _, a := range c.assertions {
 		for _, value := range entry.GetEqualFoldAttributeValues(a.attribute) {
 			if name := a.name(value); isValidName(name) && !u.HasName(name) && len(u.Names) < maxNames {
@@ -233,79 +254,8 @@ func (c *conn) resolveUser(entry *goldap.Entry, foundAs string) (*User, error) {
 			return u, nil
 		}
 	}
-	if u.Groups, err = c.findGroups(u.Names[0], entry.DN); err != nil {
+	if err := c.findGroups(u, u.Names[0], entry.DN); err != nil {
 		return nil, err
 	}
 	return u, nil
-}
-
-// inactiveReason returns why an entry is disabled, or "". It ignores lockouts after failed sign-ins,
-// because anyone can cause them, and they would stop the user's applications.
-func inactiveReason(entry *goldap.Entry, now time.Time) string {
-	const (
-		accountDisable   = 2              // flag in userAccountControl
-		ticksPerSecond   = 10_000_000     // accountExpires counts 100 ns since 1601; 0 means never
-		secondsUntil1970 = 11_644_473_600 // from 1601
-		permanentLock    = "000001010000" // OpenLDAP's password policy
-	)
-	get := entry.GetEqualFoldAttributeValue
-	// A missing or malformed attribute yields the zero value, which has no effect.
-	flags, _ := strconv.ParseInt(get("userAccountControl"), 10, 64)
-	expires, _ := strconv.ParseInt(get("accountExpires"), 10, 64)
-	end, _ := ber.ParseGeneralizedTime([]byte(get("pwdEndTime")))
-	switch {
-	case flags&accountDisable != 0, strings.HasPrefix(get("pwdAccountLockedTime"), permanentLock), strings.EqualFold(get("nsAccountLock"), "true"):
-		return "the account is disabled"
-	case expires > 0 && expires/ticksPerSecond-secondsUntil1970 <= now.Unix(), !end.IsZero() && !end.After(now):
-		return "the account has expired"
-	}
-	return ""
-}
-
-// findGroups returns the sorted DNs of a user's groups. It never returns a partial list, because a
-// missing group could hide a Deny statement.
-func (c *conn) findGroups(name, dn string) ([]string, error) {
-	// Active Directory resolves nested groups if the filter has the rule LDAP_MATCHING_RULE_IN_CHAIN.
-	nested := c.cfg.NestedGroups && strings.Contains(c.cfg.GroupFilter, "%d") && !strings.Contains(c.cfg.GroupFilter, "1.2.840.113556.1.4.1941")
-	pending, err := c.searchGroups(name, dn)
-	if err != nil {
-		return nil, err
-	}
-	found := map[string]bool{}
-	for ; len(pending) > 0; pending = pending[1:] {
-		group, err := normalize(pending[0])
-		if err != nil {
-			return nil, &resultError{goldap.LDAPResultInvalidDNSyntax, err.Error()}
-		}
-		if found[group] {
-			continue
-		}
-		if found[group] = true; len(found) > maxGroups {
-			return nil, &resultError{goldap.LDAPResultSizeLimitExceeded, fmt.Sprintf("a user can have at most %d groups; narrow --ldap-group-base or --ldap-group-filter", maxGroups)}
-		}
-		parents, cached := c.parents[group]
-		if nested && !cached {
-			// The DN also stands for %s, so that the group cannot match as a user of the same name.
-			if parents, err = c.searchGroups(pending[0], pending[0]); err != nil {
-				return nil, err
-			}
-			c.parents[group] = parents
-		}
-		pending = append(pending, parents...)
-	}
-	return slices.Sorted(maps.Keys(found)), nil
-}
-
-// searchGroups returns the DNs of the groups that match the group filter for a member.
-func (c *conn) searchGroups(name, dn string) (groups []string, err error) {
-	for _, base := range c.cfg.GroupBases {
-		entries, err := c.search(base, goldap.ScopeWholeSubtree, expandFilter(c.cfg.GroupFilter, name, dn), maxGroups+1)
-		if err != nil {
-			return nil, fmt.Errorf("cannot search for groups below %q: %w", base, err)
-		}
-		for _, e := range entries {
-			groups = append(groups, e.DN)
-		}
-	}
-	return groups, nil
 }

@@ -105,7 +105,7 @@ func (c *conn) signIn(name, password string) (*User, error) {
 		return nil, nil
 	}
 	err = c.request(func() error { return c.ldap.Bind(entry.DN, password) })
-	if _, rejected := errors.AsType[*resultError](err); rejected && !isServerFault(err) {
+	if isRejection(err) {
 		u.Inactive = "the directory rejected the password"
 		return u, nil
 	} else if err != nil {

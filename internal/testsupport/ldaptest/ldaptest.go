@@ -36,11 +36,16 @@ const (
 )
 
 // configuration is slapd.conf. Like Active Directory, the server accepts a bind with a DN and an empty
-// password.
+// password. An extensibleObject can have some attributes of other directories.
 const configuration = `include /etc/ldap/schema/core.schema
 include /etc/ldap/schema/cosine.schema
 include /etc/ldap/schema/inetorgperson.schema
 include /etc/ldap/schema/nis.schema
+attributetype ( 2.999.1 NAME 'objectGUID' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
+attributetype ( 2.999.2 NAME 'sAMAccountName' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
+attributetype ( 2.999.3 NAME 'userAccountControl' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
+attributetype ( 2.999.4 NAME 'krbPrincipalExpiration' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
+attributetype ( 2.999.5 NAME 'ak-active' EQUALITY octetStringMatch SYNTAX 1.3.6.1.4.1.1466.115.121.1.40 )
 modulepath /usr/lib/ldap
 moduleload back_mdb
 moduleload ppolicy
@@ -56,11 +61,13 @@ directory %[1]s
 dbnosync
 access to attrs=userPassword by anonymous auth
 access to filter=(description=hidden) by * none
+access to filter=(description=opaque) attrs=entryUUID,userAccountControl by * none
 access to * by users read by anonymous auth
 overlay ppolicy
 `
 
-// Server is a running slapd. The lookup account cannot see entries with the description "hidden".
+// Server is a running slapd. The lookup account cannot see entries with the description "hidden", nor
+// the entryUUID and userAccountControl of entries with the description "opaque".
 type Server struct {
 	// Address serves plain LDAP and StartTLS, and TLSAddress serves LDAPS.
 	Address, TLSAddress string
@@ -209,4 +216,11 @@ func (s *Server) Enable(dn string) { s.Set(dn, "pwdAccountLockedTime") }
 func (s *Server) Delete(dn string) {
 	s.t.Helper()
 	s.check(s.admin.Del(goldap.NewDelRequest(dn, nil)))
+}
+
+// Move changes the DN of an entry. It does not update the members of groups.
+func (s *Server) Move(dn, newDN string) {
+	s.t.Helper()
+	rdn := ldap.FirstRDN(newDN)
+	s.check(s.admin.ModifyDN(goldap.NewModifyDNRequest(dn, rdn, true, newDN[len(rdn)+1:])))
 }
