@@ -82,6 +82,9 @@ func (s *starvedSim) starve(period time.Duration) int64 {
 // then stays slow must still lose its groups.
 func TestTransfersBackOffWhenAllNodesAreShortOfCPU(t *testing.T) {
 	slowtest.Integration(t)
+	if testing.Short() {
+		t.Skip("long simulation; TestSlowNodeLosesLeadership covers the same concurrency")
+	}
 	for _, delayWrites := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newStarvedSim(t, delayWrites)

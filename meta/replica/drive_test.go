@@ -532,6 +532,10 @@ func TestReadFailureTransfersLeadership(t *testing.T) {
 
 func TestConcurrentLargeCommandsFitInRecords(t *testing.T) {
 	skipIfShort(t)
+	synctest.Test(t, testConcurrentLargeCommands) // in real time, a slow machine exceeds the request timeout
+}
+
+func testConcurrentLargeCommands(t *testing.T) {
 	drives := testDrives(3)
 	cfg := testConfig(t, 1, drives...)
 	cfg.Bootstrap = newBootstrap(3, drives)

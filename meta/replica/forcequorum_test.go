@@ -18,7 +18,7 @@ import (
 // replaced. No acknowledged write may be lost, even if the lost replicas return.
 func TestForceQuorumAfterMajorityLoss(t *testing.T) {
 	slowtest.Integration(t)
-	for seed := range uint64(30) {
+	for seed := range uint64(scaleForShort(30)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testForceQuorum(t, seed) })
 		})
@@ -33,7 +33,9 @@ func testForceQuorum(t *testing.T, seed uint64) {
 	for _, m := range s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1].Members {
 		members = append(members, s.hostIndex(m.Drive))
 	}
+	s.mu.Lock()
 	s.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	s.mu.Unlock()
 	lost, left = members[:3], members[3:]
 	for _, i := range lost {
 		s.crash(i)
@@ -62,7 +64,7 @@ func testForceQuorum(t *testing.T, seed uint64) {
 		for _, i := range lost {
 			s.start(i)
 		}
-		time.Sleep(time.Duration(s.rng.IntN(10_000)) * time.Millisecond)
+		time.Sleep(time.Duration(s.intN(10_000)) * time.Millisecond)
 	}
 	s.waitUntil("all lost members are replaced", 10*time.Minute, func() bool {
 		missing := s.missingInGroup(1)

@@ -82,7 +82,7 @@ func (s *healSim) reopenDrive(d *replicatest.Drive, faultKind int, limit time.Du
 // reported as repaired.
 func TestConsecutiveFaultsAreRepaired(t *testing.T) {
 	slowtest.Integration(t)
-	for n := range *seeds {
+	for n := range scaleForShort(*seeds) {
 		seed := *seed0 + uint64(n)
 		if err := runHealSim(t, seed); err != nil {
 			t.Errorf("seed %d: %v", seed, err)

@@ -24,7 +24,7 @@ func (s *sim) wantValue(group uint32, key string) {
 
 // With an odd seed, one of the two hosts crashes during the move.
 func TestMoveOnlyReplica(t *testing.T) {
-	for seed := range uint64(10) {
+	for seed := range uint64(scaleForShort(10)) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, seed, 2, 1, 1)
 			s.putKeys(1, 30)
@@ -56,7 +56,7 @@ func TestMoveOnlyReplica(t *testing.T) {
 
 // The survivors crash at different stages of replacing the lost members.
 func TestForcedQuorumSurvivesRestart(t *testing.T) {
-	for seed := range uint64(8) {
+	for seed := range uint64(scaleForShort(8)) {
 		synctest.Test(t, func(t *testing.T) {
 			s := newSim(t, seed, 5, 5, 1)
 			s.putKeys(1, 10)

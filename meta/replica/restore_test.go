@@ -56,7 +56,7 @@ func TestLeaderlessReplicaKeepsLogBeyondSizeLimit(t *testing.T) {
 
 // All logs are lost. The power fails at a different moment of the rollback in each run.
 func TestRollbackSurvivesPowerLoss(t *testing.T) {
-	for seed := range uint64(12) {
+	for seed := range uint64(scaleForShort(12)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { testRollback(t, seed) })
 		})

@@ -201,7 +201,7 @@ func TestFallbackVoterStaysOffWritePath(t *testing.T) {
 // All voters are lost while clients write and roles change. The newest standby takes over, and has
 // every command that is older than its lag.
 func TestForceQuorumFromStandby(t *testing.T) {
-	for seed := range uint64(24) {
+	for seed := range uint64(scaleForShort(24)) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
 			if seed >= 2 {
 				slowtest.Integration(t)
