@@ -12,6 +12,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -157,7 +158,13 @@ func TestReleasedDrivesAreRescued(t *testing.T) {
 			s, cfg := openReleasedSet(t, path)
 			before, dir := hashFiles(t, cfg.Drives), t.TempDir()
 			report, all := rescueToDir(t, cfg, dir)
-			if !report.IsComplete() || len(report.Notes)+len(report.MissingDrives) > 0 {
+			// A rescue cannot rule out losses if it has a minority of the replicas, or a kept backup.
+			certain := s.Scenario != set.Forced && s.Scenario != set.RolledBack
+			lostDrives := len(slices.Concat(s.Abandoned...))
+			if s.Scenario == set.Standby {
+				lostDrives++
+			}
+			if certain && (!report.IsComplete() || len(report.Notes) > 0) || len(report.MissingDrives) != lostDrives {
 				t.Errorf("rescue is incomplete: %+v", report)
 			}
 			if n := verifyRecovered(t, s, dir, all); n != len(s.Objects) || n < 30 {

@@ -4,19 +4,16 @@ package main
 
 import (
 	"context"
-	"crypto/sha256"
-	"encoding/hex"
 	"errors"
-	"fmt"
-	"net/http"
+	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"holdfast/api/admin"
 	"holdfast/cli/local"
+	"holdfast/internal/release"
 	"holdfast/internal/secret"
 	"holdfast/internal/testsupport/servertest"
 	"holdfast/scripts/stored/set"
@@ -26,20 +23,27 @@ import (
 // releasedSets is the directory of data sets written by released versions.
 const releasedSets = "testdata/released"
 
-// finishUpgrade finishes the upgrade, retrying until all nodes have learned each other's versions.
-func finishUpgrade(ctx context.Context, c *set.Client) error {
-	ctx, cancel := context.WithTimeout(ctx, servertest.Timeout)
-	defer cancel()
-	for {
-		r, err := c.Do(ctx, set.Request{As: set.Root, Method: "POST", Target: admin.Prefix + "upgrade/finish"})
-		if err != nil || r.Status == http.StatusOK {
-			return err
-		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("upgrade/finish: %d %s", r.Status, r.Body)
-		case <-time.After(100 * time.Millisecond):
-		}
+// forReleasedSets unpacks each selected set, and passes it to a parallel subtest.
+func forReleasedSets(t *testing.T, selected func(*set.Set) bool, test func(t *testing.T, s *set.Set, dir string)) {
+	t.Helper()
+	paths, err := set.Find(releasedSets)
+	paths = slices.DeleteFunc(paths, func(path string) bool {
+		s, err := set.ReadManifest(path)
+		return err == nil && !selected(s)
+	})
+	if err != nil || len(paths) < 2 {
+		t.Fatalf("found %q, %v", paths, err)
+	}
+	for _, path := range paths {
+		t.Run(strings.TrimPrefix(path, releasedSets+"/"), func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			s, err := set.Open(path, dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			test(t, s, dir)
+		})
 	}
 }
 
@@ -104,71 +108,86 @@ func withReleasedCluster(t *testing.T, s *set.Set, dir string, fn func(*set.Clie
 	}
 }
 
-// putSSEC stores an SSE-C object with generated content of the given length, and returns its
-// description.
-func putSSEC(ctx context.Context, c *set.Client, bucket, key string, length int) (*set.Object, error) {
-	content := set.Content(length)
-	r, err := c.Do(ctx, set.Request{As: set.Root, Method: "PUT", Target: set.ObjectTarget(bucket, key, ""), Body: string(content), CustomerKey: true})
-	if err != nil {
-		return nil, err
-	}
-	if r.Status != http.StatusOK {
-		return nil, fmt.Errorf("PUT %s/%s: status %d: %s", bucket, key, r.Status, r.Body)
-	}
-	sum := sha256.Sum256(content)
-	return &set.Object{Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:])}, nil
-}
-
 // TestReleasedDataOpens checks that all data written by any released version is still readable.
 // CONTRIBUTING.md explains how to add the data sets for a new release.
 func TestReleasedDataOpens(t *testing.T) {
 	t.Parallel()
-	sets, err := set.Find(releasedSets)
-	if err != nil || len(sets) < 2 {
-		t.Fatalf("found %q, %v", sets, err)
-	}
-	for _, path := range sets {
-		t.Run(strings.TrimPrefix(path, releasedSets+"/"), func(t *testing.T) {
-			t.Parallel()
-			dir := t.TempDir()
-			s, err := set.Open(path, dir)
-			if err != nil {
-				t.Fatal(err)
+	forReleasedSets(t, func(s *set.Set) bool { return s.Scenario == "" }, func(t *testing.T, s *set.Set, dir string) {
+		checkReleasedAudit(t, s, dir, false)
+		var later []*set.Object // objects written by the current version
+		withReleasedCluster(t, s, dir, func(c *set.Client) error {
+			if err := errors.Join(
+				checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
+				s.Check(t.Context(), c), checkReleasedAccessLog(t.Context(), s, c),
+			); err != nil {
+				return err
 			}
-			checkReleasedAudit(t, s, dir, false)
-			var later []*set.Object // objects written by the current version
-			withReleasedCluster(t, s, dir, func(c *set.Client) error {
-				if err := errors.Join(
-					checkReleasedStarts(s, dir), checkReleasedLevel(t.Context(), s, c),
-					s.Check(t.Context(), c), checkReleasedAccessLog(t.Context(), s, c),
-				); err != nil {
+			for _, u := range s.Uploads {
+				o, err := u.Finish(t.Context(), c)
+				if err != nil {
 					return err
 				}
-				for _, u := range s.Uploads {
-					o, err := u.Finish(t.Context(), c)
-					if err != nil {
-						return err
-					}
-					later = append(later, o)
-				}
-				if err := finishUpgrade(t.Context(), c); err != nil { // enables the newer formats and behavior
-					return err
-				}
-				o, err := putSSEC(t.Context(), c, "open", "later", 300_000)
 				later = append(later, o)
+			}
+			if err := c.FinishUpgrade(t.Context()); err != nil { // enables the newer formats and behavior
 				return err
-			})
-			withReleasedCluster(t, s, dir, func(c *set.Client) error {
-				err := s.Check(t.Context(), c)
-				if s.SchemeChange {
-					err = errors.Join(err, s.FinishSchemeChange(t.Context(), c))
-				}
-				for _, o := range later {
-					err = errors.Join(err, o.Check(t.Context(), c))
-				}
-				return err
-			})
-			checkReleasedAudit(t, s, dir, true)
+			}
+			o, err := c.PutSSEC(t.Context(), "open", "later", 300_000)
+			later = append(later, o)
+			return err
 		})
+		withReleasedCluster(t, s, dir, func(c *set.Client) error {
+			err := s.Check(t.Context(), c)
+			if s.SchemeChange {
+				err = errors.Join(err, s.FinishSchemeChange(t.Context(), c))
+			}
+			for _, o := range later {
+				err = errors.Join(err, o.Check(t.Context(), c))
+			}
+			return err
+		})
+		checkReleasedAudit(t, s, dir, true)
+	})
+}
+
+// TestReleasedScenariosContinue continues the recoveries and the MinIO deployment that a release left
+// behind. This test and the next are not parallel, so that two copies of a cluster never run together.
+func TestReleasedScenariosContinue(t *testing.T) {
+	forReleasedSets(t, func(s *set.Set) bool { return s.Scenario != "" }, func(t *testing.T, s *set.Set, dir string) {
+		if _, err := os.Stat(set.Slapd); s.Scenario == set.MinIO && err != nil && os.Getenv("CI_MUST_RUN") == "" {
+			t.Skip("slapd is not installed")
+		}
+		deployReleased(t, s, dir, func(ctx context.Context, d *set.Deployment) {
+			set.Continue(ctx, d)
+			level, err := d.Client().ProtocolLevel(ctx)
+			if d.Fail(err); err == nil && level != int(release.Levels().Max) {
+				t.Errorf("protocol level is %d after the upgrade, want %d", level, release.Levels().Max)
+			}
+		})
+	})
+}
+
+// TestReleasedBackupsRestore recovers sets from their metadata backups alone.
+func TestReleasedBackupsRestore(t *testing.T) {
+	forReleasedSets(t, func(s *set.Set) bool { return s.BackedUp }, func(t *testing.T, s *set.Set, dir string) {
+		deployReleased(t, s, dir, func(ctx context.Context, d *set.Deployment) {
+			d.RollBack(ctx)
+			d.Write(ctx, "restored", true)
+			d.Restart(ctx)
+			d.Fail(s.Check(ctx, d.Client()))
+		})
+	})
+}
+
+// deployReleased runs steps with the test binary as the server; see TestMain.
+func deployReleased(t *testing.T, s *set.Set, dir string, steps func(context.Context, *set.Deployment)) {
+	t.Helper()
+	binary := filepath.Join(dir, "holdfast")
+	self, err := os.Executable()
+	if err := errors.Join(err, os.Symlink(self, binary)); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Deploy(t.Context(), binary, dir, steps); err != nil {
+		t.Fatal(err)
 	}
 }

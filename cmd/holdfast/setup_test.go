@@ -11,7 +11,13 @@ import (
 	"holdfast/internal/testsupport/slowtest"
 )
 
-func TestMain(m *testing.M) { slowtest.Main(m) }
+// TestMain runs the program instead of the tests if it is called through a link named holdfast.
+func TestMain(m *testing.M) {
+	if filepath.Base(os.Args[0]) == "holdfast" {
+		main()
+	}
+	slowtest.Main(m)
+}
 
 // adminFlagsByTest maps the name of a parallel test to the flags that connect admin commands to its
 // server. Other tests use environment variables instead, because some commands have their own flags

@@ -42,6 +42,7 @@ func (f *filler) rotateAndReplicate() {
 
 	f.send(set.Request{Method: "POST", Target: "/keys?retire-customer-key=old"})
 	f.send(set.Request{Method: "POST", Target: "/keys?enforce-customer-keys=true"})
+	f.send(set.Request{Method: "GET", Target: "/keys?customer-key-versions=&checkpoint="}) // raises the key fence
 	f.recordRejection(set.Request{Method: "PUT", Target: "/keys/no", RetiredKey: true})
 	for _, b := range buckets {
 		f.recordGet("/" + b + "?customer-keys=")

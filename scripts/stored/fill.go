@@ -6,10 +6,12 @@ import (
 	"crypto/sha256"
 	"encoding/base64"
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"net/http"
 	"slices"
 	"strings"
+	"syscall"
 
 	"holdfast/scripts/stored/set"
 )
@@ -25,19 +27,46 @@ type filler struct {
 	account string // ID of the first account
 }
 
-// fillWithBackgroundWork stores the data that results from re-encoding and replication. It is
-// separate from fill, which must finish before the start tokens are recorded.
-func fillWithBackgroundWork(ctx context.Context, c *set.Client, s *set.Set, scheme string) error {
-	f := &filler{ctx: ctx, c: c, s: s}
-	f.storeReencodedObjects(scheme)
-	f.rotateAndReplicate()
-	return f.err
+// withFiller calls fn with a filler for the running deployment, and records the protocol level.
+func withFiller(ctx context.Context, d *set.Deployment, fn func(*filler)) {
+	f := &filler{ctx: ctx, c: d.Client(), s: d.Set}
+	if f.s.Level, f.err = f.c.ProtocolLevel(ctx); f.err == nil {
+		fn(f)
+	}
+	d.Fail(f.err)
+}
+
+// recordEverything returns a function that stores every kind of record, mostly with the given scheme.
+// If stopSignal is SIGKILL, the most recent commands exist only in the Raft log, and a server that
+// opens the set must replay them. Otherwise they are in the database and in a metadata backup.
+func recordEverything(scheme string, stopSignal syscall.Signal) func(context.Context, *set.Deployment) {
+	return func(ctx context.Context, d *set.Deployment) {
+		s := d.Set
+		s.Killed, s.AuditLines = stopSignal == syscall.SIGKILL, make([]int, len(s.Nodes))
+		// Start the servers three times, so that start.json contains both a recorded token and a list
+		// of pending tokens. The first run lasts until the system group has recorded the start token,
+		// and includes the slow background work. The other two stop before their tokens are recorded.
+		d.Start(ctx)
+		withFiller(ctx, d, func(f *filler) {
+			f.storeReencodedObjects(scheme)
+			f.rotateAndReplicate()
+		})
+		d.Fail(awaitStartTokens(ctx, d.Dir, s))
+		d.Restart(ctx)
+		d.Restart(ctx)
+		withFiller(ctx, d, (*filler).fill)
+		if !s.Killed {
+			d.BackUp(ctx)
+			d.Restart(ctx) // the tokens may have been recorded by now
+		}
+		d.Stop(stopSignal)
+		d.Fail(errors.Join(recordStartTokens(d.Dir, s), recordAuditLineCounts(d.Dir, s)))
+	}
 }
 
 // fill stores an example of every other kind of data. Listings and other responses that depend on
 // all the data are recorded after the last write.
-func fill(ctx context.Context, c *set.Client, s *set.Set) error {
-	f := &filler{ctx: ctx, c: c, s: s}
+func (f *filler) fill() {
 	f.createIdentities()
 	f.createAdministrators()
 	f.createMasterKeys()
@@ -56,10 +85,6 @@ func fill(ctx context.Context, c *set.Client, s *set.Set) error {
 	f.recordIdentities()
 	f.recordExport()
 	f.recordAuditSearches()
-	if f.err == nil {
-		s.Level, f.err = c.ProtocolLevel(ctx)
-	}
-	return f.err
 }
 
 // send sends r and sets f.err if the request fails.

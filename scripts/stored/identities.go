@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"net/url"
+	"strings"
 
 	"holdfast/scripts/stored/set"
 )
@@ -143,4 +144,20 @@ func (f *filler) recordIdentities() {
 	f.recordRejection(set.Request{As: "off", Target: "/"})
 	f.recordRejection(set.Request{As: "alice", Method: "PUT", Target: "/plain/alice"})
 	f.recordRejection(set.Request{Target: "/theirs/key"})
+}
+
+// recordAccess records requests of the form "METHOD TARGET". Those that start with "!" must be
+// rejected, and the others must succeed.
+func (f *filler) recordAccess(identity string, requests ...string) {
+	for _, request := range requests {
+		request, denied := strings.CutPrefix(request, "!")
+		r := set.Request{As: identity}
+		r.Method, r.Target, _ = strings.Cut(request, " ")
+		if denied {
+			f.recordRejection(r)
+		} else {
+			f.send(r)
+			f.recordResponse(r)
+		}
+	}
 }

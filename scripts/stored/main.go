@@ -1,9 +1,9 @@
 // Command stored creates data directories with a release, along with a manifest of the data that
-// later versions must be able to read. TestReleasedDataOpens in cmd/holdfast checks the current
-// version against these data sets.
+// later versions must be able to read. The TestReleased tests in cmd/holdfast check the current
+// version against these data sets. The set "minio" needs slapd, and to create it, mc in PATH.
 //
-//	go run ./scripts/stored make --release 0.5.0                     # create a server and a cluster set from this checkout
-//	go run ./scripts/stored make --release 0.4.0 --server BINARY     # create them with another binary
+//	go run ./scripts/stored make --release 0.6.0                     # create the sets from this checkout
+//	go run ./scripts/stored make --release 0.5.0 --server BINARY     # create them with another binary
 //	go run ./scripts/stored check --server BINARY                    # check all sets with that binary
 package main
 
@@ -16,6 +16,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"slices"
 	"syscall"
 
 	"holdfast/scripts/stored/set"
@@ -40,6 +41,7 @@ func run(ctx context.Context, args []string) error {
 	fs := flag.NewFlagSet(args[0], flag.ContinueOnError)
 	binary := fs.String("server", "", "path to the holdfast binary (default: build it from this checkout)")
 	release := fs.String("release", "", "name of the release, such as 0.2.0")
+	only := fs.String("only", "", "with make, create only the set of this name")
 	dir := fs.String("dir", defaultDir, "directory that holds the data sets of all releases")
 	if err := fs.Parse(args[1:]); err != nil {
 		return err
@@ -61,17 +63,26 @@ func run(ctx context.Context, args []string) error {
 	if args[0] == "check" {
 		return checkSets(ctx, *binary, *dir)
 	}
-	return createSets(ctx, *binary, filepath.Join(*dir, *release), *release)
+	return createSets(ctx, *binary, filepath.Join(*dir, *release), *release, *only)
 }
 
-func createSets(ctx context.Context, binary, dir, release string) error {
+func createSets(ctx context.Context, binary, dir, release, only string) error {
+	specs := slices.DeleteFunc([]setSpec{
+		{name: "server", nodes: 1, drives: 4, record: recordEverything("2+2", syscall.SIGKILL)},
+		{name: "cluster", nodes: 3, drives: 1, metadataDrive: true, record: recordEverything("1+2", syscall.SIGTERM)},
+		{name: "minio", nodes: 1, drives: 1, record: recordMinIO},
+		{name: "forced", nodes: 3, drives: 1, record: recordForcedQuorum},
+		{name: "revived", nodes: 3, drives: 1, record: recordRevival},
+		{name: "standby", nodes: 1, drives: 3, metadataDrive: true, record: recordStandbyRecovery},
+		{name: "rolledback", nodes: 1, drives: 3, record: recordRollback},
+	}, func(s setSpec) bool { return only != "" && s.name != only })
+	if len(specs) == 0 {
+		return fmt.Errorf("--only must be the name of a set, such as server, got %q", only)
+	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
 	}
-	for _, s := range []setSpec{
-		{name: "server", nodes: 1, drives: 4, scheme: "2+2", stopSignal: syscall.SIGKILL},
-		{name: "cluster", nodes: 3, drives: 1, metadataDrive: true, scheme: "1+2", stopSignal: syscall.SIGTERM},
-	} {
+	for _, s := range specs {
 		if err := createSet(ctx, binary, filepath.Join(dir, s.name), release, s); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -79,15 +90,12 @@ func createSets(ctx context.Context, binary, dir, release string) error {
 	return nil
 }
 
-// setSpec describes the deployment that produces a data set. If stopSignal is SIGKILL, the most
-// recent commands exist only in the Raft log, and a server that opens the set must replay them. If
-// the deployment is shut down cleanly, all commands have already been applied to the database.
+// setSpec describes the deployment that produces a data set.
 type setSpec struct {
 	name          string
 	nodes, drives int
-	metadataDrive bool   // each node also has a metadata drive
-	scheme        string // scheme of most objects
-	stopSignal    syscall.Signal
+	metadataDrive bool // each node also has a metadata drive
+	record        func(context.Context, *set.Deployment)
 }
 
 // createSet creates a data set. It fills a new server or cluster with data, stops it, and archives
@@ -101,40 +109,17 @@ func createSet(ctx context.Context, binary, path, release string, spec setSpec) 
 	s := &set.Set{
 		Release: release, Warning: "All keys and passwords here are made for this test and protect nothing.",
 		Identities: map[string]set.Identity{set.Root: {AccessKey: set.RootUser, SecretKey: set.RootPassword}},
-		Killed:     spec.stopSignal == syscall.SIGKILL, AuditLines: make([]int, spec.nodes),
 	}
-	for n := range spec.nodes {
-		var node []string
-		for d := range spec.drives {
-			node = append(node, fmt.Sprintf("node%d/drive%d", n+1, d+1))
+	for range spec.nodes {
+		if n := s.AddNode(spec.drives); spec.metadataDrive {
+			d := s.NodeDir(n) + "/metadata"
+			s.Nodes[n], s.MetadataDrives = append(s.Nodes[n], d), append(s.MetadataDrives, d)
 		}
-		if spec.metadataDrive {
-			d := fmt.Sprintf("node%d/metadata", n+1)
-			node, s.MetadataDrives = append(node, d), append(s.MetadataDrives, d)
-		}
-		s.Nodes = append(s.Nodes, node)
 	}
-	if err := createSecretFile(ctx, binary, filepath.Join(dir, set.SecretName)); err != nil {
-		return err
+	if out, err := exec.CommandContext(ctx, binary, "secret", "new", "--file", filepath.Join(dir, set.SecretName)).CombinedOutput(); err != nil {
+		return fmt.Errorf("secret new: %w: %s", err, out)
 	}
-	// Start the servers three times, so that start.json contains both a recorded token and a list
-	// of pending tokens. The first run lasts until the system group has recorded the start token.
-	// The other two runs stop before their tokens are recorded.
-	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error {
-		if err := fillWithBackgroundWork(ctx, c, s, spec.scheme); err != nil {
-			return err
-		}
-		return awaitStartTokens(ctx, dir, s)
-	}); err != nil {
-		return err
-	}
-	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(*set.Client) error { return nil }); err != nil {
-		return err
-	}
-	if err := withServers(ctx, binary, dir, s, spec.stopSignal, func(c *set.Client) error { return fill(ctx, c, s) }); err != nil {
-		return err
-	}
-	if err := errors.Join(recordStartTokens(dir, s), recordAuditLineCounts(dir, s)); err != nil {
+	if err := s.Deploy(ctx, binary, dir, spec.record); err != nil {
 		return err
 	}
 	if err := s.Save(path, dir); err != nil {
@@ -166,12 +151,7 @@ func checkSet(ctx context.Context, binary, path string) error {
 	if err != nil {
 		return err
 	}
-	if err := withServers(ctx, binary, dir, s, syscall.SIGTERM, func(c *set.Client) error {
-		if err := s.Check(ctx, c); err != nil || !s.SchemeChange {
-			return err
-		}
-		return s.FinishSchemeChange(ctx, c)
-	}); err != nil {
+	if err := s.Deploy(ctx, binary, dir, set.Continue); err != nil {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	fmt.Printf("%s: verified %d objects, %d uploads and %d responses from release %s\n", path, len(s.Objects), len(s.Uploads), len(s.Answers), s.Release)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/sha256"
 	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -93,6 +92,26 @@ func (a *RecordedResponse) check(ctx context.Context, c *Client) error {
 	return errors.Join(errs...)
 }
 
+// PutSSEC stores an SSE-C object with generated content, and returns its description. Like an SDK,
+// it retries the request after status 503.
+func (c *Client) PutSSEC(ctx context.Context, bucket, key string, length int) (*Object, error) {
+	content := Content(length)
+	put := Request{As: Root, Method: "PUT", Target: ObjectTarget(bucket, key, ""), Body: string(content), CustomerKey: true}
+	var last *Response
+	err := c.Await(ctx, put, func(r *Response) bool {
+		last = r
+		return r.Status != http.StatusServiceUnavailable
+	})
+	if err := responseError(last, err); err != nil {
+		return nil, fmt.Errorf("PUT %s/%s: %w", bucket, key, err)
+	}
+	sum := sha256.Sum256(content)
+	return &Object{
+		Bucket: bucket, Key: key, CustomerKey: true, Size: length, SHA256: hex.EncodeToString(sum[:]),
+		Header: map[string]string{"Etag": last.Header.Get("Etag")},
+	}, nil
+}
+
 // Finish uploads the missing part and completes the upload. It returns a description of the object
 // that should result.
 func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
@@ -123,14 +142,10 @@ func (u *Upload) Finish(ctx context.Context, c *Client) (*Object, error) {
 
 // ProtocolLevel returns the active protocol level of the cluster.
 func (c *Client) ProtocolLevel(ctx context.Context) (int, error) {
-	r, err := c.Do(ctx, Request{As: Root, Method: "GET", Target: "/-/admin/v1/upgrade"})
-	if err := responseError(r, err); err != nil {
-		return 0, fmt.Errorf("read the protocol level: %w", err)
-	}
 	var upgrade struct {
 		Level int `json:"level"`
 	}
-	err = json.Unmarshal(r.Body, &upgrade)
+	err := c.getAdmin(ctx, "upgrade", &upgrade)
 	return upgrade.Level, err
 }
 

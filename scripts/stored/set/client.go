@@ -96,15 +96,22 @@ func (c *Client) send(ctx context.Context, r Request) (*Response, error) {
 		setKeyHeaders(q.Header, prefix, bytes.Repeat([]byte("old key."), 4))
 	}
 	identity, ok := c.identities[r.As]
-	if !ok {
+	if !ok && r.As != Anonymous {
 		return nil, fmt.Errorf("unknown identity %q", r.As)
 	}
 	service := r.Service
 	if service == "" {
 		service = "s3"
 	}
-	sum := sha256.Sum256([]byte(r.Body))
-	sigv4.Sign(q, sigv4.Credentials{AccessKey: identity.AccessKey, SecretKey: identity.SecretKey}, "us-east-1", service, time.Now(), hex.EncodeToString(sum[:]))
+	if ok {
+		sum := sha256.Sum256([]byte(r.Body))
+		credentials := sigv4.Credentials{AccessKey: identity.AccessKey, SecretKey: identity.SecretKey, SessionToken: identity.Token}
+		sigv4.Sign(q, credentials, "us-east-1", service, time.Now(), hex.EncodeToString(sum[:]))
+	}
+	return c.roundTrip(q)
+}
+
+func (c *Client) roundTrip(q *http.Request) (*Response, error) {
 	resp, err := c.http.Do(q)
 	if err != nil {
 		return nil, err

@@ -27,10 +27,14 @@ const (
 	RootPassword = "tester-password"
 )
 
+// Anonymous is the identity of unsigned requests.
+const Anonymous = "anonymous"
+
 // The names of the files that an archive contains in addition to the drives. Access keys are stored
 // in the archive because secret scanners would flag them in the manifest.
 const (
 	SecretName     = "cluster.secret"
+	DirectoryName  = "directory.ldif"
 	identitiesName = "identities.json"
 )
 
@@ -85,10 +89,17 @@ type Set struct {
 	// SchemeChange reports whether the set was recorded during a paused scheme change.
 	SchemeChange bool `json:"scheme_change,omitempty"`
 
+	// Scenario is the history of the set. It is empty for the sets that hold every kind of record.
+	Scenario Scenario `json:"scenario,omitempty"`
+	// Abandoned is like Nodes, but lists the nodes that a recovery has marked as lost.
+	Abandoned [][]string `json:"abandoned,omitempty"`
+	// BackedUp reports whether the drives hold a metadata backup of the final state.
+	BackedUp bool `json:"backed_up,omitempty"`
+
 	// Identities maps the identity names used in requests to their access keys.
 	Identities map[string]Identity `json:"-"`
 	Objects    []Object            `json:"objects"`
-	Uploads    []Upload            `json:"uploads"`
+	Uploads    []Upload            `json:"uploads,omitempty"`
 	Answers    []RecordedResponse  `json:"answers"`
 }
 
@@ -96,6 +107,8 @@ type Set struct {
 type Identity struct {
 	AccessKey string `json:"access_key"`
 	SecretKey string `json:"secret_key"`
+	// Token is set for a session. Sessions expire, so a set cannot store them.
+	Token string `json:"-"`
 }
 
 // StartTokens holds the tokens in a drive's start.json.
@@ -175,8 +188,14 @@ func Open(path, dir string) (*Set, error) {
 	if err := unpack(path, dir); err != nil {
 		return nil, err
 	}
+	s, err := ReadManifest(path)
+	return s, errors.Join(err, readJSON(filepath.Join(dir, identitiesName), &s.Identities))
+}
+
+// ReadManifest returns the manifest of a set, without its identities.
+func ReadManifest(path string) (*Set, error) {
 	s := &Set{}
-	return s, errors.Join(readJSON(path+".json", s), readJSON(filepath.Join(dir, identitiesName), &s.Identities))
+	return s, readJSON(path+".json", s)
 }
 
 func readJSON(path string, v any) error {
@@ -188,6 +207,16 @@ func readJSON(path string, v any) error {
 		return fmt.Errorf("%s: %w", path, err)
 	}
 	return nil
+}
+
+// AddNode adds a node with the given number of data drives, and returns its index in s.Nodes.
+func (s *Set) AddNode(drives int) int {
+	var node []string
+	for d := range drives {
+		node = append(node, fmt.Sprintf("node%d/drive%d", len(s.Nodes)+len(s.Abandoned)+1, d+1))
+	}
+	s.Nodes = append(s.Nodes, node)
+	return len(s.Nodes) - 1
 }
 
 // NodeDir returns the directory that holds the drives and generated certificates of node n.
@@ -214,6 +243,12 @@ func (s *Set) Save(path, dir string) error {
 	for n := range s.Nodes {
 		names = append(names, s.NodeDir(n))
 	}
+	for _, drives := range s.Abandoned {
+		names = append(names, filepath.Dir(drives[0]))
+	}
+	if s.Scenario == MinIO {
+		names = append(names, DirectoryName)
+	}
 	if err := pack(path, dir, names); err != nil {
 		return err
 	}
@@ -231,8 +266,7 @@ func (s *Set) saveManifest(path string) error {
 	}
 	text := b.String()
 	for _, list := range []string{`"objects":[`, `"uploads":[`, `"answers":[`} {
-		head, rest, _ := strings.Cut(text, list)
-		text = head + "\n" + list + "\n" + rest
+		text = strings.Replace(text, list, "\n"+list+"\n", 1)
 	}
 	for _, first := range []string{`{"bucket":`, `{"as":`} { // first key of a list element
 		text = strings.ReplaceAll(text, "},"+first, "},\n"+first)

@@ -3,6 +3,7 @@ package set
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -11,7 +12,7 @@ import (
 
 const (
 	// awaitTimeout allows for re-encoding a whole set on a busy machine.
-	awaitTimeout  = 2 * time.Minute
+	awaitTimeout  = 5 * time.Minute
 	awaitInterval = 200 * time.Millisecond
 )
 
@@ -41,6 +42,15 @@ func (c *Client) AwaitStatus(ctx context.Context, fields ...string) error {
 		return fmt.Errorf("wait for %q: %w", fields, err)
 	}
 	return nil
+}
+
+// FinishUpgrade finishes the upgrade, retrying until all nodes have learned each other's versions.
+func (c *Client) FinishUpgrade(ctx context.Context) error {
+	return c.awaitOK(ctx, Request{As: Root, Method: "POST", Target: "/-/admin/v1/upgrade/finish"})
+}
+
+func (c *Client) awaitOK(ctx context.Context, r Request) error {
+	return c.Await(ctx, r, func(r *Response) bool { return r.Status == http.StatusOK })
 }
 
 // FinishSchemeChange verifies that the set's scheme change is still in progress, lets it finish,
