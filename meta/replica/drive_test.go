@@ -543,8 +543,10 @@ func testConcurrentLargeCommands(t *testing.T) {
 	var wg sync.WaitGroup
 	value := strings.Repeat("v", 300_000)
 	for i := range 45 {
+		command := mustMarshal(putCommand(fmt.Sprint(i), value))
 		wg.Go(func() {
-			if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand(fmt.Sprint(i), value))); err != nil {
+			time.Sleep(time.Second) // all commands arrive at the same instant, and so share a batch
+			if _, err := h.Propose(t.Context(), 1, command); err != nil {
 				t.Errorf("put %d: %v", i, err)
 			}
 		})
