@@ -193,6 +193,7 @@ cluster:
 cluster-all:
 	go run ./scripts/faults cluster --short
 
+# The drain needs the node that "amid" adds.
 cluster-long:
 	go run ./scripts/faults cluster --only 'cut n1 off,wipe n2,drives gone,amid,clock,slow disk,drain,rolling'
 	go run ./scripts/faults cluster --disks --only 'hangs for good,write fails,read fails'
