@@ -16,6 +16,7 @@ import (
 	"holdfast/exchange/importer"
 	"holdfast/identity/access"
 	"holdfast/identity/ldap"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/oidc"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/release"
@@ -42,7 +43,8 @@ func (s *server) newAccessStore() (*access.Store, error) {
 	return access.New(access.Config{
 		Metadata: s.core.meta, Secret: s.cfg.root, Sessions: sessions, Root: s.cfg.Root, Tokens: tokens, SignIn: s.cfg.SignIn, Logger: s.cfg.Logger,
 		Directory: directory, TypedNames: s.cfg.LDAP.TypedNames, MaxDirectoryOutage: s.cfg.LDAP.MaxOutage,
-		Level: func() release.Level { return s.directory.View().Level },
+		Level:     func() release.Level { return s.directory.View().Level },
+		MinIOMode: miniopolicy.Mode(s.cfg.ImpliedPermissions),
 	})
 }
 
@@ -51,7 +53,7 @@ func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, n
 	minio, err := minioadmin.New(minioadmin.Config{
 		Credentials: accessStore.Lookup, Users: accessStore, Buckets: engine, Cluster: operator, Traces: operator,
 		ImpliedPermissions: s.cfg.ImpliedPermissions, Stores: replication, Scanner: replication, Rand: rand.Reader, Now: time.Now, Audit: s.audit, Logger: s.cfg.Logger,
-		RootAccessKey: s.cfg.Root.User, ClientInfo: func(r *http.Request) (string, bool) { return s.api.Load().Client(r) },
+		RootAccessKey: s.cfg.Root.User, ClientInfo: func(r *http.Request) (string, bool) { return s.api.Load().PolicyClient(r) },
 	})
 	if err != nil {
 		return nil, err
@@ -61,6 +63,7 @@ func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, n
 		Domains: s.cfg.Domains, TrustedProxies: s.cfg.TrustedProxies, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
 		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2, PresignUnsignedSSEC: s.cfg.PresignUnsignedSSEC,
 		AnyRegion: s.cfg.AnyRegion, CORSOrigins: s.cfg.CORSOrigins, IgnoreACLs: s.cfg.IgnoreACLs,
+		MinIOMode: miniopolicy.Mode(s.cfg.ImpliedPermissions), Level: func() release.Level { return s.directory.View().Level },
 		BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
 		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership,
 		Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,

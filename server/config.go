@@ -104,8 +104,7 @@ type Config struct {
 	// PlaceholderRoles makes AssumeRole treat a RoleArn that is not the ARN of a role as if it were
 	// absent.
 	PlaceholderRoles bool
-	// ImpliedPermissions adds the permissions that MinIO implies to the policies that are created or
-	// attached through MinIO's admin API.
+	// ImpliedPermissions gives policies the meaning that they have in MinIO. See miniopolicy.Mode.
 	ImpliedPermissions bool
 	// HTTPSOnly rejects requests over plain HTTP, except for health checks.
 	HTTPSOnly bool

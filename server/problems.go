@@ -42,6 +42,9 @@ func (s *server) condition(accessStore *access.Store) operations.Condition {
 	for _, problem := range accessStore.DirectoryProblems() {
 		c.Problems.Add(health.LDAPFailing, health.Subject{}, "To test a sign-in, run `holdfast admin ldap check USER`", "%s", problem)
 	}
+	if api := s.api.Load(); api != nil {
+		c.Problems = append(c.Problems, api.ProxyProblems()...)
+	}
 	c.Notes = append(s.core.storage.quarantineNotes(), s.metadataDriveNotes()...)
 	return c
 }

@@ -427,7 +427,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	}
 	s.onShutdown(stageJobs, startBackground(loops...))
 	operators, err := admin.New(admin.Config{
-		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.Client, Simulator: api, Subjects: accessStore,
+		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.PolicyClient, Simulator: api, Subjects: accessStore,
 		Region: s.cfg.Region, AnyRegion: s.cfg.AnyRegion,
 		Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator,
 		Growth: growthRecorder, Backups: s.backups, Accounts: accessStore, Buckets: engine,
@@ -442,7 +442,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	identities, err := iam.New(iam.Config{Store: accessStore, Simulator: api, ClientInfo: api.Client, PlaceholderRoles: s.cfg.PlaceholderRoles,
+	identities, err := iam.New(iam.Config{Store: accessStore, Simulator: api, ClientInfo: api.Client, PolicyClientInfo: api.PolicyClient, PlaceholderRoles: s.cfg.PlaceholderRoles,
 		CanSendSecrets: api.CanSendSecrets, Audit: s.audit, Logger: s.cfg.Logger})
 	if err != nil {
 		return err

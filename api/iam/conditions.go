@@ -15,7 +15,7 @@ import (
 // the tags of the target resource. The result must include every key that applies to the operation,
 // because a Deny statement has no effect if the key that it tests is missing.
 func (c *call) conditionKeys(tags []access.Tag) map[string][]string {
-	address, secure := c.s.cfg.ClientInfo(c.r)
+	address, secure := c.s.cfg.PolicyClientInfo(c.r)
 	keys := map[string][]string{"aws:securetransport": {strconv.FormatBool(secure)}}
 	for key, v := range map[string]string{
 		"aws:sourceip": cmp.Or(address, policy.UnknownAddress), "aws:useragent": c.r.UserAgent(), "aws:referer": c.r.Referer(), "iam:policyarn": c.param("PolicyArn"),

@@ -65,7 +65,7 @@ func (c *call) assumeWithoutRole() error {
 			return newAPIError(codeInvalidParameter, "Only role sessions can have tags. Remove the parameter %.40s.", name)
 		}
 	}
-	var t access.SessionOptions
+	t := access.SessionOptions{Presigned: c.r.Header.Get("Authorization") == ""}
 	var err error
 	if t.Policy, err = c.sessionPolicyParam(); err != nil {
 		return err

@@ -60,9 +60,10 @@ type Config struct {
 	// Now returns the current time. The default is time.Now.
 	Now func() time.Time
 	// ClientInfo returns the client's address and whether it used TLS, taking trusted proxies into
-	// account. Both values are used in policy conditions. By default they are taken from the
-	// connection.
+	// account. By default they are taken from the connection.
 	ClientInfo func(r *http.Request) (address string, secure bool)
+	// PolicyClientInfo is like ClientInfo, which is its default, but for policy conditions.
+	PolicyClientInfo func(r *http.Request) (address string, secure bool)
 	// CanSendSecrets reports whether the response to a request may contain a new secret key. The
 	// default allows TLS and loopback connections.
 	CanSendSecrets func(r *http.Request) bool
@@ -82,6 +83,9 @@ func (c *Config) validate() error {
 	}
 	if c.ClientInfo == nil {
 		c.ClientInfo = connectionInfo
+	}
+	if c.PolicyClientInfo == nil {
+		c.PolicyClientInfo = c.ClientInfo
 	}
 	if c.CanSendSecrets == nil {
 		c.CanSendSecrets = func(r *http.Request) bool { return r.TLS != nil || netutil.IsLoopbackPeer(r.RemoteAddr) }

@@ -34,27 +34,20 @@ func minioPolicyName(arn string) string {
 	return cmp.Or(policy.MinIOName(arn), name)
 }
 
-// serviceAccountPolicy returns the policy to store for a service account, and its source. Both are
-// "" if the account inherits the permissions of its user. Clients request inheritance by sending a
-// policy whose elements are all empty.
-func (s *Server) serviceAccountPolicy(doc json.RawMessage) (translated, source string) {
+// serviceAccountPolicy returns the policy to store for a service account, with its source and
+// dialect. All are "" if the account inherits the permissions of its user. Clients request
+// inheritance by sending a policy whose elements are all empty.
+func (s *Server) serviceAccountPolicy(doc json.RawMessage) (translated, source string, dialect policy.Dialect) {
 	var p map[string]any
 	blank := len(doc) == 0 || json.Unmarshal(doc, &p) == nil
 	for _, v := range p {
 		blank = blank && (v == "" || len(miniopolicy.Strings(v)) == 0)
 	}
 	if blank {
-		return "", ""
+		return "", "", ""
 	}
-	return s.translate(doc), string(policy.Compact(doc))
-}
-
-// translate converts a client's policy to an IAM document.
-func (s *Server) translate(doc []byte) string {
-	if s.cfg.ImpliedPermissions {
-		return miniopolicy.Translate(doc, miniopolicy.AdminAPI).Text
-	}
-	return miniopolicy.Translate(doc, miniopolicy.SyntaxOnly).Text
+	stored := miniopolicy.Mode(s.cfg.ImpliedPermissions).Prepare(doc)
+	return stored.Document, stored.Source, stored.Dialect
 }
 
 // findPolicy returns the policy with the given name. Unless implied is set, it returns a built-in
@@ -101,16 +94,16 @@ func (s *Server) addPolicy(ctx context.Context, r *request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	account, name, doc := s.operatorAccountID(), r.Get("name"), s.translate(source)
+	account, name, doc := s.operatorAccountID(), r.Get("name"), miniopolicy.Mode(s.cfg.ImpliedPermissions).Prepare(source)
 	m, err := s.cfg.Users.MinIOPolicy(ctx, account, name)
 	switch {
 	case access.IsNotFound(err), err == nil && m.Account != account:
-		m, err = s.cfg.Users.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: account, Name: name}, doc, string(source))
+		m, err = s.cfg.Users.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: account, Name: name}, doc)
 	case err != nil:
 	case m.Name != name && m.ARN() != name:
 		err = newAPIError(http.StatusConflict, access.CodeAlreadyExists, "The policy %q exists. Names cannot differ only in case.", m.Name)
 	default:
-		err = s.cfg.Users.ReplaceMinIOPolicy(ctx, account, m.ARN(), doc, string(source))
+		err = s.cfg.Users.ReplaceMinIOPolicy(ctx, account, m.ARN(), doc)
 	}
 	if err != nil {
 		return nil, err

@@ -19,6 +19,7 @@ import (
 	"holdfast/api/permissions"
 	"holdfast/cluster/operations"
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
@@ -76,8 +77,8 @@ type Users interface {
 	DeleteKey(ctx context.Context, account, user, accessKey string) error
 	Policies(ctx context.Context, account, pathPrefix string, includeCustom, includeBuiltin bool) ([]*access.ManagedPolicy, error)
 	MinIOPolicy(ctx context.Context, account, name string) (*access.ManagedPolicy, error)
-	CreateMinIOPolicy(ctx context.Context, m access.ManagedPolicy, doc, source string) (*access.ManagedPolicy, error)
-	ReplaceMinIOPolicy(ctx context.Context, account, arn, doc, source string) error
+	CreateMinIOPolicy(ctx context.Context, m access.ManagedPolicy, doc miniopolicy.Stored) (*access.ManagedPolicy, error)
+	ReplaceMinIOPolicy(ctx context.Context, account, arn string, doc miniopolicy.Stored) error
 	DeleteMinIOPolicy(ctx context.Context, account, arn string) error
 	Attach(ctx context.Context, account string, k access.Kind, name, arn string) error
 	Detach(ctx context.Context, account string, k access.Kind, name, arn string) error
@@ -109,8 +110,7 @@ type Config struct {
 	RootAccessKey string
 	// ClientInfo returns the client's address and whether it used TLS, for policy conditions.
 	ClientInfo func(*http.Request) (address string, secure bool)
-	// ImpliedPermissions adds the permissions that MinIO implies to the policies that clients create
-	// or attach.
+	// ImpliedPermissions gives MinIO's meaning to the policies that clients create or attach.
 	ImpliedPermissions bool
 	Users              Users
 	Buckets            Buckets

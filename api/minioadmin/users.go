@@ -232,7 +232,7 @@ func (s *Server) addServiceAccount(ctx context.Context, r *request, resolve owne
 		return nil, err
 	}
 	given := &access.KeySpec{AccessKey: body.AccessKey, SecretKey: body.SecretKey}
-	given.Policy, given.PolicySource = s.serviceAccountPolicy(body.Policy)
+	given.Policy, given.PolicySource, given.PolicyDialect = s.serviceAccountPolicy(body.Policy)
 	given.Name, given.Description = body.Name, body.Description
 	var expires time.Time
 	if body.Expiration != nil && body.Expiration.Unix() > 0 {
@@ -301,7 +301,7 @@ func (s *Server) updateServiceAccount(ctx context.Context, r *request) (any, err
 	}
 	if len(body.Policy) > 0 && string(body.Policy) != "null" {
 		want.Policy = new(string)
-		*want.Policy, want.PolicySource = s.serviceAccountPolicy(body.Policy)
+		*want.Policy, want.PolicySource, want.PolicyDialect = s.serviceAccountPolicy(body.Policy)
 	}
 	switch body.Status {
 	case "":

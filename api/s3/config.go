@@ -13,9 +13,11 @@ import (
 	"holdfast/api/s3/bucketconfig"
 	"holdfast/bucket/acl"
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/audit"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/internal/trace"
 	"holdfast/seal/kms"
 )
@@ -106,6 +108,11 @@ type Config struct {
 	// LastMetadataBackup returns the time of the newest metadata backups, or the zero time. It may be
 	// nil.
 	LastMetadataBackup func(context.Context) time.Time
+	// MinIOMode determines the dialect of bucket policies. If it is set, policies also treat the
+	// address of a client behind an untrusted proxy as unknown.
+	MinIOMode miniopolicy.Mode
+	// Level returns the cluster's active protocol level. The default is the highest level.
+	Level func() release.Level
 	// MinIO handles requests under /minio/admin/. If it is nil, they are rejected.
 	MinIO http.Handler
 	// Now returns the time used to verify signatures. The default is time.Now.

@@ -136,7 +136,7 @@ func (c *call) setObjectHeaders(h *headers, rd *object.Reader, overrides []param
 	if rd.ReplicationError != "" {
 		h.set("x-holdfast-replication-error", rd.ReplicationError)
 	}
-	setLockHeaders(h, &rd.Protection)
+	c.setLockHeaders(h, &rd.Protection)
 	c.setEncryptionHeaders(h, rd.SSE)
 	c.setSandboxHeader()
 }

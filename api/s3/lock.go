@@ -5,9 +5,11 @@ import (
 	"strconv"
 	"time"
 
+	"holdfast/api/s3/authz"
 	"holdfast/api/s3/params"
 	"holdfast/api/s3/s3err"
 	"holdfast/bucket/lock"
+	"holdfast/identity/policy"
 	"holdfast/internal/kind"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -128,14 +130,26 @@ func requireChecksumForLock(attrs *object.Attributes, body *uploadBody) error {
 }
 
 // setLockHeaders adds a version's retention and legal hold to the response.
-func setLockHeaders(h *headers, p *object.Protection) {
-	if r := toLockRetention(p.Retention); r.Mode != lock.NoMode {
+func (c *call) setLockHeaders(h *headers, p *object.Protection) {
+	if r := toLockRetention(p.Retention); r.Mode != lock.NoMode && c.maySeeLock(policy.GetObjectRetention) {
 		h.set("x-amz-object-lock-mode", string(r.Mode))
 		h.set("x-amz-object-lock-retain-until-date", r.Date())
 	}
-	if p.LegalHold || p.HoldReleased {
+	if (p.LegalHold || p.HoldReleased) && c.maySeeLock(policy.GetObjectLegalHold) {
 		h.set("x-amz-object-lock-legal-hold", lock.Hold(p.LegalHold).String())
 	}
+}
+
+// maySeeLock reports whether a GET or HEAD response may include a lock setting. MinIO requires the
+// action that reads the setting, so its policies do too.
+func (c *call) maySeeLock(action string) bool {
+	b, err := c.bucketInfo()
+	if err != nil {
+		return false
+	}
+	p := policy.Policies{Identity: c.principal.Policies, Session: c.principal.Session, Bucket: c.s.buckets.Rules(b).Policy}
+	restricted := c.sourceCluster == nil && (bool(c.s.cfg.MinIOMode) || p.HasMinIOMeaning())
+	return !restricted || c.authorizeKeyAction(action, authz.ScopeKey, c.key) == nil
 }
 
 // toLockRetention converts a stored retention to its API form. toStoredRetention is the inverse.

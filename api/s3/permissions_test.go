@@ -63,7 +63,7 @@ func TestPermissionsCoverAllActions(t *testing.T) {
 	actions := map[string]string{} // by constant name
 	walkPackage(t, "../../identity/policy", func(n ast.Node) {
 		if v, ok := n.(*ast.ValueSpec); ok && len(v.Names) == 1 && len(v.Values) == 1 {
-			if text := stringLiteral(v.Values[0]); strings.Contains(text, ":") && !strings.ContainsAny(text, " *") {
+			if text := stringLiteral(v.Values[0]); strings.Contains(strings.TrimSuffix(text, ":"), ":") && !strings.ContainsAny(text, " *") {
 				actions[v.Names[0].Name] = text
 			}
 		}

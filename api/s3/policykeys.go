@@ -28,6 +28,9 @@ var keyHeaders = map[string]string{
 
 // conditionKey returns the values of a condition key, or nil if the request has none.
 func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
+	if name, ok := strings.CutPrefix(key, policy.MinIOKeyPrefix); ok {
+		return c.minioConditionKey(name, input)
+	}
 	if values, ok := c.recordedKeys[key]; ok {
 		return values
 	}
@@ -63,7 +66,7 @@ func (c *call) conditionKey(key string, input authz.ConditionInput) []string {
 	case "s3:if-match":
 		return c.ifMatchConditionKey(input)
 	case "aws:sourceip":
-		return []string{cmp.Or(c.s.sourceIP(c.r), policy.UnknownAddress)}
+		return []string{cmp.Or(c.s.policyAddress(c.r), policy.UnknownAddress)}
 	case "aws:securetransport":
 		return []string{strconv.FormatBool(c.s.overTLS(c.r))}
 	case "aws:requestedregion":

@@ -5,14 +5,80 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/netutil"
 )
 
 // Client returns the client's address and reports whether the client uses TLS. The address is empty
-// if it is unknown. The other APIs on the same port use these values to evaluate policies.
+// if it is unknown. Behind an untrusted proxy, it is the proxy's address.
 func (s *Server) Client(r *http.Request) (address string, secure bool) {
 	return s.sourceIP(r), s.overTLS(r)
+}
+
+// PolicyClient is like Client, but returns the address for aws:SourceIp. The other APIs on the same
+// port use these values to evaluate policies.
+func (s *Server) PolicyClient(r *http.Request) (address string, secure bool) {
+	return s.policyAddress(r), s.overTLS(r)
+}
+
+// policyAddress returns the address for aws:SourceIp, or "" if it is unknown. MinIO takes it from
+// the forwarding headers of any peer, so its policies do not expect the address of a proxy.
+func (s *Server) policyAddress(r *http.Request) string {
+	if bool(s.cfg.MinIOMode) && s.hidesClient(r) {
+		return ""
+	}
+	return s.sourceIP(r)
+}
+
+// hidesClient reports whether the request has a forwarding header, but sourceIP cannot use it.
+func (s *Server) hidesClient(r *http.Request) bool {
+	if len(r.Header["X-Forwarded-For"]) == 0 {
+		return len(r.Header["X-Real-Ip"])+len(r.Header["Forwarded"]) > 0
+	}
+	peer, ok := parseRemoteAddr(r.RemoteAddr)
+	return !ok || !s.isTrustedProxy(peer)
+}
+
+// hiddenClient describes a request whose policies could not test the client's address.
+type hiddenClient struct {
+	peer netip.Addr
+	time time.Time
+}
+
+// hiddenClientAge is how long the status reports such a request, and the minimum interval between
+// log messages.
+const hiddenClientAge = time.Hour
+
+// recordHiddenClient records a request whose policies use aws:SourceIp, if a proxy hides its client.
+func (s *Server) recordHiddenClient(r *http.Request) {
+	peer, ok := parseRemoteAddr(r.RemoteAddr)
+	if !ok || !s.hidesClient(r) {
+		return
+	}
+	now := s.cfg.Now()
+	if last := s.lastHiddenClient.Swap(&hiddenClient{peer, now}); last == nil || now.Sub(last.time) > hiddenClientAge {
+		s.cfg.Logger.Warn("a policy uses aws:SourceIp, but a proxy hides the client's address; list the proxy in --trusted-proxy, and let it send X-Forwarded-For",
+			"peer", peer.String())
+	}
+}
+
+// ProxyProblems returns a problem if a policy recently could not test a client's address.
+func (s *Server) ProxyProblems() (l health.List) {
+	last := s.lastHiddenClient.Load()
+	if last == nil || s.cfg.Now().Sub(last.time) > hiddenClientAge {
+		return nil
+	}
+	remedy, effect := "If that is your proxy, list it in --trusted-proxy", "the proxy's address is tested instead"
+	if s.isTrustedProxy(last.peer) {
+		remedy = "The proxy is listed in --trusted-proxy, but must also send X-Forwarded-For"
+	}
+	if s.cfg.MinIOMode {
+		effect = "address conditions deny its clients"
+	}
+	l.Add(health.ProxyUntrusted, health.Subject{}, remedy, "a policy uses aws:SourceIp, but the forwarding headers from %s are ignored, so %s", last.peer, effect)
+	return l
 }
 
 // CanSendSecrets reports whether a response may contain a new secret key. This is the case if the

@@ -61,6 +61,8 @@ func (r resolver) ConditionKey(key string, input authz.ConditionInput) []string 
 func (r resolver) AccountID(canonical string) string { return r.c.s.buckets.AccountID(canonical) }
 func (r resolver) Time() time.Time                   { return r.c.requestTime() }
 
+func (r resolver) OnAddressTested() { r.c.s.recordHiddenClient(r.c.r) }
+
 func (r resolver) ComparesContent() bool {
 	cond, err := params.DeleteCondition(r.c.r.Header)
 	return err == nil && params.ComparesContent(&cond) // an invalid condition fails the delete before any comparison

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"runtime/debug"
+	"sync/atomic"
 	"time"
 
 	"holdfast/api/s3/authz"
@@ -23,6 +24,8 @@ import (
 
 // Server is an http.Handler that serves the S3 API.
 type Server struct {
+	lastHiddenClient atomic.Pointer[hiddenClient]
+
 	cfg            Config
 	router         router
 	verifier       *sigv4.Verifier
@@ -53,7 +56,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.buckets = bucketconfig.New(bucketconfig.Config{
 		Store: cfg.Engine, Directory: cfg.Directory, Authorizer: s.authorizer, Targets: cfg.Targets, Replicas: cfg.Replicas, Region: cfg.Region,
-		AnyRegion: cfg.AnyRegion, IgnoreACLs: cfg.IgnoreACLs,
+		AnyRegion: cfg.AnyRegion, IgnoreACLs: cfg.IgnoreACLs, MinIOMode: cfg.MinIOMode, Level: cfg.Level,
 		DefaultOwnership: cfg.DefaultOwnership, KMSNames: cfg.KMSNames, BlockSSEC: cfg.BlockSSEC, Now: cfg.Now, Logger: cfg.Logger,
 	})
 	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, LastMetadataBackup: cfg.LastMetadataBackup}

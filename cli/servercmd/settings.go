@@ -65,7 +65,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringArrayVar(&s.corsOrigins, "cors-origin", nil, "`origin` from which browsers may send S3 requests to buckets without CORS rules, with * as a wildcard; repeatable")
 	cmdline.BoolVar(f, &s.base.IgnoreACLs, "ignore-acls", false, "accept canned ACLs such as public-read in buckets that have ACLs off; they grant nothing")
 	cmdline.BoolVar(f, &s.base.PlaceholderRoles, "placeholder-roles", false, "let AssumeRole ignore a RoleArn that is a placeholder, and return a session for the caller")
-	cmdline.BoolVar(f, &s.base.ImpliedPermissions, "implied-permissions", false, "add the permissions that MinIO implies to the policies that mc creates or attaches")
+	cmdline.BoolVar(f, &s.base.ImpliedPermissions, "implied-permissions", false, "give policies the meaning that they have in MinIO, where bucket policies apply only to anonymous requests")
 	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced),
 		"object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
 	cmdline.BoolVar(f, &s.base.BlockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")

@@ -176,6 +176,7 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 	faults := faultsByCode()
 	// Packages server and targets find these problems, and have tests that raise them. Here they only pass through.
 	for _, code := range []health.Code{
+		health.ProxyUntrusted,
 		health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed, health.PasswordWeak, health.LDAPFailing,
 		health.TargetFailing, health.ReplicationDenied, health.ReplicationRefused, health.MetadataCopyBlocked,
 	} {

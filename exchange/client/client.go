@@ -273,6 +273,23 @@ func (c *Client) doDocumentWithTimeout(ctx context.Context, timeout time.Duratio
 		return nil, err
 	}
 	defer res.Body.Close()
+	return readDocument(res)
+}
+
+// GetSetting returns the document of a bucket's subresource, and the header of the response.
+func (c *Client) GetSetting(ctx context.Context, bucket, name string) ([]byte, http.Header, error) {
+	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
+	defer cancel()
+	res, err := c.Do(ctx, http.MethodGet, bucket, "", url.Values{name: {""}}, nil, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer res.Body.Close()
+	text, err := readDocument(res)
+	return text, res.Header, err
+}
+
+func readDocument(res *http.Response) ([]byte, error) {
 	text, err := io.ReadAll(io.LimitReader(res.Body, MaxDocumentSize+1))
 	switch {
 	case err != nil:

@@ -84,6 +84,7 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 	}
 	if len(account.SessionPolicy) > 0 && string(account.SessionPolicy) != "null" {
 		key.Policy, key.PolicySource = translateKeyPolicy(account.SessionPolicy), string(policy.Compact(account.SessionPolicy))
+		key.PolicyDialect = policy.MinIO
 	}
 	return key
 }
@@ -125,7 +126,8 @@ func (u *userImport) syncKey(ctx context.Context, key *sourceKey) error {
 	case here.User != key.user.ID:
 		return u.createKey(ctx, key, "move access key "+name+" to user "+key.user.Name, nil, here)
 	}
-	return u.updateKey(ctx, key, here, same && isSameDocument(here.Policy, key.Policy))
+	return u.updateKey(ctx, key, here, same && here.PolicyDialect == key.PolicyDialect && isSameDocument(here.PolicySource, key.PolicySource) &&
+		isSameDocument(here.Policy, key.Policy))
 }
 
 // createKey creates a key. If replaced is not nil, it first deletes that key.
@@ -157,7 +159,7 @@ func (u *userImport) updateKey(ctx context.Context, key *sourceKey, existing *ac
 		u.addNote("access key %s is active at the source, but was disabled in this cluster", key.AccessKey)
 	}
 	change := access.KeyChange{SecretKey: key.SecretKey, Policy: &key.Policy, Expires: &key.expires}
-	change.PolicySource = key.PolicySource
+	change.PolicySource, change.PolicyDialect = key.PolicySource, key.PolicyDialect
 	verb := "update"
 	switch {
 	case active == existing.Active && unchanged:

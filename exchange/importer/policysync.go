@@ -34,33 +34,33 @@ func (u *userImport) syncPolicies(ctx context.Context) error {
 // only if it is attached to a user or group.
 func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) error {
 	original := u.from.policies[name]
-	doc := miniopolicy.Translate(original, miniopolicy.ImportedUser)
+	doc, notes := miniopolicy.Import(original)
 	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, name))
 	switch {
 	case err != nil:
 		return err
-	case here != nil && here.Account == builtInAccount && matchesCannedPolicy(string(original), doc.Text, name):
+	case here != nil && here.Account == builtInAccount && matchesCannedPolicy(string(original), doc.Document, name):
 		u.policies[name] = here.ARN()
 		return nil
 	case here != nil && here.Account == builtInAccount && !mapped:
 		return nil
 	}
-	for _, text := range doc.Notes {
+	for _, text := range notes {
 		u.addNote("policy %s: %s", name, text)
 	}
-	if doc.Text == "" {
+	if doc.Document == "" {
 		return nil
 	}
 	report := u.addNote
 	if mapped {
 		report = u.addBlocker
 	}
-	if _, err := policy.Compile([]byte(doc.Text), policy.Rules{Name: name, MaxSize: miniopolicy.MaxSize}); err != nil {
+	if err := u.to.ValidateMinIOPolicy(doc); err != nil {
 		report("policy %s was not imported: %v", name, err)
 		return nil
 	}
 	for _, local := range u.candidateNames(name, mapped) {
-		if done, err := u.tryMapPolicy(ctx, name, local, doc.Text); err != nil || done {
+		if done, err := u.tryMapPolicy(ctx, name, local, doc); err != nil || done {
 			if local != name && u.policies[name] != "" {
 				u.addNote("policy %s is named %s here, because the local policy %s grants different permissions", name, local, name)
 			}
@@ -86,16 +86,15 @@ func (u *userImport) candidateNames(name string, mapped bool) []string {
 
 // tryMapPolicy maps the named source policy to the local policy localName, creating or updating the
 // local policy if necessary. It returns false if the local policy differs and must not be changed.
-func (u *userImport) tryMapPolicy(ctx context.Context, name, localName, doc string) (bool, error) {
+func (u *userImport) tryMapPolicy(ctx context.Context, name, localName string, doc miniopolicy.Stored) (bool, error) {
 	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, localName))
 	if err != nil || here != nil && here.Account == builtInAccount {
 		return false, err
 	}
-	source := string(u.from.policies[name])
 	if here == nil {
 		entry := &ledgerEntry{entryRef: policyRef(localName), Origin: name}
 		created, err := u.create(ctx, entry, "create policy "+localName, &u.out.Policies, func() error {
-			m, err := u.to.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: u.account, Name: localName, Description: "imported"}, doc, source)
+			m, err := u.to.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: u.account, Name: localName, Description: access.ImportedDescription}, doc)
 			if err == nil {
 				entry.ID, entry.Version = m.ID, m.Default
 			}
@@ -112,16 +111,16 @@ func (u *userImport) tryMapPolicy(ctx context.Context, name, localName, doc stri
 	switch {
 	case err != nil:
 		return false, err
-	case isSameDocument(current.Document, doc):
+	case current.Dialect == doc.Dialect && isSameDocument(current.Source, doc.Source):
 		u.out.Kept++
 	case entry.Origin == name && (exclusive || u.switched):
 		entry.Version = fmt.Sprint("v", here.Last+1)
 		_, err = u.create(ctx, &entry, "update policy "+localName, nil, func() error {
-			return u.to.ReplaceMinIOPolicy(ctx, u.account, here.ARN(), doc, source)
+			return u.to.ReplaceMinIOPolicy(ctx, u.account, here.ARN(), doc)
 		})
-	case isImportedCopy(current.Document, u.from.policies[name]):
+	case here.Dialect() != policy.AWS && isImportedCopy(current.Document, u.from.policies[name]):
 		u.out.Kept++
-		u.addNote("policy %s already exists without the entries that MinIO implies: delete it and import again if users lack access", localName)
+		u.addNote("policy %s already exists without the permissions that MinIO implies: delete it and import again if users lack access", localName)
 	default:
 		return false, nil
 	}

@@ -27,12 +27,12 @@ type userExport struct {
 // returns an error if one of the names belongs to an unrelated identity in this cluster. That
 // identity would gain the policy's permissions, because the import rewrites the policy to refer to
 // this cluster's first account.
-func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, doc []byte, finalPass bool) error {
+func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, f *convertedSetting, finalPass bool) error {
 	c, err := r.from.detectCluster(ctx)
 	if err != nil || c.firstAccount.ID == "" || r.i.cfg.Users == nil {
 		return err
 	}
-	p, err := policy.Compile(doc, policy.Rules{Kind: policy.Bucket, Bucket: bucket})
+	p, err := policy.Compile(f.text, policy.Rules{Kind: policy.Bucket, Bucket: bucket, Dialect: f.dialect})
 	if err != nil {
 		return err
 	}

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"net/url"
 
 	"holdfast/bucket/acl"
 	"holdfast/bucket/cors"
@@ -20,7 +19,6 @@ import (
 	"holdfast/bucket/tagging"
 	"holdfast/bucket/versioning"
 	"holdfast/exchange/client"
-	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 	"holdfast/internal/xmlio"
 )
@@ -53,10 +51,11 @@ type setting struct {
 
 // convertedSetting is a source document adapted to this cluster.
 type convertedSetting struct {
-	text   []byte   // nil if there is nothing to apply
-	absent bool     // the source confirmed that the setting is not set
-	lost   []string // parts that cannot be imported, with reasons
-	notes  []string // parts that were rewritten
+	text    []byte         // nil if there is nothing to apply
+	absent  bool           // the source confirmed that the setting is not set
+	lost    []string       // parts that cannot be imported, with reasons
+	notes   []string       // parts that were rewritten
+	dialect policy.Dialect // of a bucket policy
 }
 
 // withParser returns a copy of s that uses parse to normalize documents. If s.validate is nil, the
@@ -93,7 +92,7 @@ func bucketSettings() []setting {
 		withParser(setting{name: "requestPayment", permission: policy.GetBucketRequestPayment, presenceMarker: "<Payer>Requester", holdfastOnly: true}, payer.Parse),
 		withParser(setting{name: "ownershipControls", permission: policy.GetBucketOwnershipControls, absentCodes: []string{"OwnershipControlsNotFoundError"}, holdfastOnly: true}, acl.ParseOwnership),
 		{name: "acl", permission: policy.GetBucketAcl, holdfastOnly: true, convert: convertACL},
-		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, critical: true, convert: convertPolicy, validate: checkPolicy},
+		{name: "policy", permission: policy.GetBucketPolicy, absentCodes: []string{"NoSuchBucketPolicy"}, critical: true},
 		// Apply this setting after the policy and the ACL, because it prevents a public policy or
 		// ACL from being set.
 		withParser(setting{name: "publicAccessBlock", permission: policy.GetBucketPublicAccessBlock, absentCodes: []string{"NoSuchPublicAccessBlockConfiguration"}, holdfastOnly: true}, acl.ParsePublicAccessBlock),
@@ -109,22 +108,6 @@ func bucketSettings() []setting {
 		withParser(setting{name: "logging", permission: policy.GetBucketLogging, presenceMarker: "<LoggingEnabled>", atSwitch: true}, logging.Parse),
 		withParser(setting{name: "replication", permission: policy.GetReplicationConfiguration, absentCodes: []string{"ReplicationConfigurationNotFoundError"}, atSwitch: true, preview: (*Importer).previewReplication}, replication.Parse),
 	}
-}
-
-func convertPolicy(ctx context.Context, src *remote, doc []byte) (convertedSetting, error) {
-	if is, err := src.isMinIO(ctx); err != nil || !is {
-		if err == nil {
-			doc, err = src.rewriteAccountID(ctx, doc)
-		}
-		return convertedSetting{text: doc}, err
-	}
-	t := miniopolicy.Translate(doc, miniopolicy.ImportedBucket)
-	return convertedSetting{text: []byte(t.Text), notes: t.Notes}, nil
-}
-
-func checkPolicy(bucket, doc string) error {
-	_, err := policy.Compile([]byte(doc), policy.Rules{Kind: policy.Bucket, Bucket: bucket, Strict: true})
-	return err
 }
 
 // permissionError converts a 403 response to an error that names the missing permission. It returns
@@ -152,7 +135,7 @@ func (r *remote) fetchSetting(ctx context.Context, bucket string, s *setting) (c
 			return convertedSetting{}, err
 		}
 	}
-	text, err := r.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
+	text, header, err := r.GetSetting(ctx, bucket, s.name)
 	if refused := permissionError(err, s.permission); refused != nil {
 		return convertedSetting{}, refused
 	}
@@ -163,6 +146,8 @@ func (r *remote) fetchSetting(ctx context.Context, bucket string, s *setting) (c
 	case client.IsCode(err, "NotImplemented", "MethodNotAllowed"),
 		!s.required && client.IsStatus(err, http.StatusNotImplemented, http.StatusMethodNotAllowed):
 		return convertedSetting{}, nil
+	case err == nil && s.name == "policy":
+		return r.convertPolicy(ctx, bucket, text, policyDialect(header))
 	case err == nil && s.convert != nil:
 		return s.convert(ctx, r, text)
 	}

@@ -67,7 +67,7 @@ func (r *jobRunner) importSettings(ctx context.Context, state *BucketState, sett
 	}
 	for n := range settings {
 		if found[n].text != nil {
-			if err := state.recordSettingError(ctx, settings[n].name, r.applySetting(ctx, state, &settings[n], found[n].text, finalPass)); err != nil {
+			if err := state.recordSettingError(ctx, settings[n].name, r.applySetting(ctx, state, &settings[n], &found[n], finalPass)); err != nil {
 				return err
 			}
 		}
@@ -79,21 +79,23 @@ func (r *jobRunner) importSettings(ctx context.Context, state *BucketState, sett
 // applySetting applies a setting from the source to the local bucket. It reapplies replication
 // rules even if they have not changed. This triggers replication of the objects that were copied
 // since the rules were last applied.
-func (r *jobRunner) applySetting(ctx context.Context, state *BucketState, s *setting, doc []byte, finalPass bool) error {
+func (r *jobRunner) applySetting(ctx context.Context, state *BucketState, s *setting, f *convertedSetting, finalPass bool) error {
 	before := state.ImportedSettings
 	state.ImportedSettings = union(before, []string{s.name})
-	if !s.atSwitch && r.settingMatches(ctx, state.Bucket, s, doc) {
+	if !s.atSwitch && r.settingMatches(ctx, state.Bucket, s, f) {
 		return nil
 	}
 	var err error
 	if s.name == "policy" {
-		err = r.checkPrincipals(ctx, state.Bucket, doc, finalPass)
+		err = r.checkPrincipals(ctx, state.Bucket, f, finalPass)
 	}
 	if err == nil && !s.atSwitch && len(state.ImportedSettings) > len(before) {
 		r.saveProgress(ctx, state) // save first, so that after a crash the next leader knows that the setting was imported
 	}
-	if err == nil {
-		_, err = r.from.ownerClient.DoDocument(ctx, http.MethodPut, state.Bucket, "", url.Values{s.name: {""}}, doc)
+	if err == nil && s.name == "policy" {
+		err = r.putPolicy(ctx, state.Bucket, f)
+	} else if err == nil {
+		_, err = r.from.ownerClient.DoDocument(ctx, http.MethodPut, state.Bucket, "", url.Values{s.name: {""}}, f.text)
 	}
 	if err != nil {
 		state.ImportedSettings = before
@@ -125,15 +127,15 @@ func (r *jobRunner) removeSetting(ctx context.Context, state *BucketState, s *se
 }
 
 // settingMatches reports whether the local bucket's setting is equivalent to the given document.
-func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *setting, doc []byte) bool {
-	here, err := r.from.ownerClient.DoDocument(ctx, http.MethodGet, bucket, "", url.Values{s.name: {""}}, nil)
-	if err != nil {
+func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *setting, f *convertedSetting) bool {
+	here, header, err := r.from.ownerClient.GetSetting(ctx, bucket, s.name)
+	if err != nil || s.name == "policy" && policyDialect(header) != f.dialect {
 		return false
 	}
 	if s.normalize == nil {
-		return bytes.Equal(policy.Compact(here), policy.Compact(doc)) || isSameDocument(string(here), string(doc))
+		return bytes.Equal(policy.Compact(here), policy.Compact(f.text)) || isSameDocument(string(here), string(f.text))
 	}
-	want, err := s.normalize(string(doc))
+	want, err := s.normalize(string(f.text))
 	return err == nil && strings.TrimSpace(want) == strings.TrimSpace(string(here))
 }
 
@@ -164,7 +166,7 @@ func (r *jobRunner) diffSettings(ctx context.Context, bucket string, switched bo
 			differences = append(differences, fmt.Sprintf("%s: cannot read from the source: %v", s.name, err))
 		case len(f.lost) > 0:
 			differences = append(differences, s.name+": "+strings.Join(f.lost, "; "))
-		case f.text != nil && !r.settingMatches(ctx, bucket, &s, f.text):
+		case f.text != nil && !r.settingMatches(ctx, bucket, &s, &f):
 			differences = append(differences, s.name)
 		case f.absent && r.hasSetting(ctx, bucket, &s):
 			differences = append(differences, s.name+localOnlySuffix)

@@ -161,7 +161,9 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	ctx := t.Context()
 	files := sampleExport()
 	files["policies.json"] = `{"readonly":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]},
-		"all":{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]}]},
+		"all":{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[` +
+			`{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*","Condition":{"NotIpAddress":{"aws:SourceIp":"10.0.0.0/8"}}},` +
+			`{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]}]},
 		"read":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}}`
 	files["user_mappings.json"] = `{"ann":{"version":1,"policy":"all"},"carl":{"version":1,"policy":"readonly"}}`
 	files["users.json"] = `{"ann":{"secretKey":"secret-of-ann","status":"enabled"},"carl":{"secretKey":"secret-of-carl","status":"enabled"}}`
@@ -173,7 +175,7 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	addSource(t, i, from)
 	u, err := i.ImportUsers(ctx, "old", "")
 	must(t, err)
-	if notes := strings.Join(u.Notes, "\n"); u.Policies != 3 || !strings.Contains(notes, "s3:GetObjectVersion") || !strings.Contains(notes, "arn:aws:s3:::photos") || !strings.Contains(notes, "policy readonly is named readonly-old here") {
+	if notes := strings.Join(u.Notes, "\n"); u.Policies != 3 || !strings.Contains(notes, "policy readonly is named readonly-old here") {
 		t.Errorf("%+v", u)
 	}
 	must(t, from.MakeBucket(ctx, "photos", minio.MakeBucketOptions{}))
@@ -191,7 +193,9 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 			from.API.ServeHTTP(w, r)
 			return
 		}
-		_, err := w.Write([]byte(`{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[{"Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}`))
+		_, err := w.Write([]byte(`{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[` +
+			`{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*","Condition":{"NotIpAddress":{"aws:SourceIp":"10.0.0.0/8"}}},` +
+			`{"Effect":"Allow","Principal":{"AWS":["*"]},"Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}`))
 		if err != nil {
 			t.Error(err)
 		}
@@ -199,8 +203,11 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	_, err = i.Start(ctx, "old", nil, 0, 0)
 	must(t, err)
 	m := waitForStatus(t, i, "a pass", hasCompletedPasses(1)).BucketStates[0]
-	if len(m.Settings) > 0 || len(m.Notes) != 1 || !strings.Contains(m.Notes[0], "s3:GetObjectVersion") {
+	if len(m.Settings) > 0 || len(m.Notes) != 1 || !strings.Contains(m.Notes[0], "--trusted-proxy") {
 		t.Errorf("%q, %q", m.Settings, m.Notes)
+	}
+	if _, err := to.StatObject(ctx, "photos", "k", minio.StatObjectOptions{}); err != nil {
+		t.Errorf("the Deny statement applies to root: %v", err)
 	}
 	if text, err := to.GetBucketPolicy(ctx, "photos"); err != nil || !strings.Contains(text, `"Id"`) {
 		t.Errorf("the bucket's policy: %s, %v", text, err)

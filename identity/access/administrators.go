@@ -27,12 +27,12 @@ func (s *Store) addBuiltInPolicies() error {
 	}
 	s.canned = map[string]*ManagedPolicy{}
 	for _, c := range policy.CannedPolicies() {
-		m := &ManagedPolicy{Account: "aws", Name: c.Name, Path: "/", ID: "canned/" + c.Name, Default: "v1", Last: 1, Versions: []Version{{ID: "v1", Document: c.Document}}}
+		m := &ManagedPolicy{Account: "aws", Name: c.Name, Path: "/", ID: "canned/" + c.Name, Default: "v1", Last: 1, Versions: []Version{{ID: "v1", Document: c.Document, Dialect: policy.AWS}}}
 		if m.administrative = c.IsAdministrative(); m.administrative {
 			m.ID += "/" + hex.EncodeToString(suffix)
 			s.adminPolicies = append(s.adminPolicies, m)
 		}
-		m.compile(s.cfg.Logger)
+		m.compile(&s.cfg)
 		s.canned[c.ARN] = m
 	}
 	return nil

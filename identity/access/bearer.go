@@ -81,6 +81,11 @@ type webIdentity struct {
 	Tags     []oidc.Tag          `json:"tags,omitempty"`
 	// Policies lists the policies of a session that has no role.
 	Policies []Attachment `json:"policies,omitempty"`
+	// MinIOClaims holds the claims that the session's policies in MinIO's dialect used when it was
+	// created. A claim that the token lacked has an empty list.
+	MinIOClaims map[string][]string `json:"minio_claims,omitempty"`
+
+	tokenClaims map[string][]string // all claims; set only while the session is created
 }
 
 // roleSessionClaims lists the claims that a role's policies can use in conditions, as on AWS.
@@ -89,7 +94,7 @@ var roleSessionClaims = []string{"sub", "aud", "azp", "amr"}
 // newWebIdentity returns the webIdentity to store in a session token. It contains the bearer's
 // provider, the session tags and the named claims.
 func (b *Bearer) newWebIdentity(claims []string) (*webIdentity, error) {
-	w := &webIdentity{Provider: b.Provider.ARN(), Claims: map[string][]string{}, Tags: b.Tags}
+	w := &webIdentity{Provider: b.Provider.ARN(), Claims: map[string][]string{}, Tags: b.Tags, tokenClaims: b.Claims}
 	for _, name := range claims {
 		if v := b.Claims[name]; len(v) > 0 {
 			w.Claims[name] = v
@@ -119,5 +124,6 @@ func (w *webIdentity) conditionKeys() map[string][]string {
 	if len(w.Policies) > 0 {
 		maps.Copy(keys, jwtConditionKeys(w.Claims))
 	}
+	w.addMinIOClaimKeys(keys)
 	return keys
 }

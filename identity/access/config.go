@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/identity/ldap"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/oidc"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
@@ -51,6 +52,8 @@ type Config struct {
 	TypedNames bool
 	// MaxDirectoryOutage is how long a directory user keeps access without a refresh. 0 means no limit.
 	MaxDirectoryOutage time.Duration
+	// MinIOMode determines the dialects of policies.
+	MinIOMode miniopolicy.Mode
 	// Level returns the cluster's active protocol level. The default is the highest level.
 	Level func() release.Level
 	// Rand is the source of randomness. The default is crypto/rand.Reader.

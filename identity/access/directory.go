@@ -182,21 +182,13 @@ func (c *claims) isDirectorySignIn() bool {
 	return c.Directory != nil && c.Directory.User == c.Entity && c.ParentKey == ""
 }
 
-// ownKeyActions maps the IAM operations that a directory user may perform on itself to their
-// equivalents in MinIO's admin API.
-var ownKeyActions = map[string]string{
-	"CreateAccessKey": policy.AdminCreateServiceAccount, "UpdateAccessKey": policy.AdminUpdateServiceAccount,
-	"DeleteAccessKey": policy.AdminRemoveServiceAccount, "ListAccessKeys": policy.AdminListServiceAccounts,
-	"GetAccessKeyLastUsed": policy.AdminListServiceAccounts, "GetUser": policy.AdminGetUser,
-}
-
 // MayManageOwnKeys reports whether the identity may perform an IAM operation, such as
 // "CreateAccessKey", on itself without a policy that allows it. This applies to a directory user who has
 // signed in, unless a policy denies the operation. It does not apply to the user's access keys, so that
 // a leaked key cannot create others.
 func (i *Identity) MayManageOwnKeys(operation string, keys map[string][]string, now time.Time) bool {
-	adminAction, ok := ownKeyActions[operation]
-	if !ok || !i.IsDirectorySignIn() || !i.hasGrants || len(i.Session) > 0 {
+	adminAction := policy.OwnKeyAction("iam:" + operation)
+	if adminAction == "" || !i.IsDirectorySignIn() || !i.hasGrants || len(i.Session) > 0 {
 		return false
 	}
 	all := map[string][]string{}

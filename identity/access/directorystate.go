@@ -36,7 +36,7 @@ func (s *Store) withDirectoryState(snap *snapshot, k Kind, u *ldap.User, left []
 		state.Unconfirmed = difference(snap.lostGroups(old.LDAP, &state), left)
 	}
 	e.Name, e.LDAP = DirectoryName(u.DN), &state
-	e.compile(s.cfg.Logger)
+	e.compile(&s.cfg)
 	if old == nil { // a user whose record could not follow a move keeps the restrictions of its groups
 		state.Unconfirmed = nil
 		for _, p := range snap.predecessors(e) {

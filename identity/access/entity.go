@@ -199,7 +199,7 @@ func (s *Store) PutInline(ctx context.Context, account string, k Kind, name, pol
 		return err
 	}
 	limit := traits[k].maxInlineSize
-	p, err := policy.Compile([]byte(doc), policy.Rules{Name: "inline/" + policyName, MaxSize: maxDocumentLen})
+	p, err := policy.Compile([]byte(doc), policy.Rules{Name: "inline/" + policyName, MaxSize: maxDocumentLen, Strict: true})
 	if err != nil {
 		return err
 	}

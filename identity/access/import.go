@@ -225,7 +225,7 @@ func (j *importJob) importPolicy(c *changeSet, m *ManagedPolicy) (importOutcome,
 	case have != nil && have.ID == m.ID:
 		return j.putRecord(c, tablePolicies, at, what, have, m, &j.result.Policies), nil
 	case have != nil && have.ARN() == m.ARN():
-		if h, ok := have.Version(have.Default); ok && bytes.Equal(policy.Compact([]byte(h.Document)), policy.Compact([]byte(v.Document))) {
+		if h, ok := have.Version(have.Default); ok && h.Dialect == v.Dialect && bytes.Equal(policy.Compact([]byte(h.Document)), policy.Compact([]byte(v.Document))) {
 			j.ids[m.ID] = have.ID
 			return importOutcome{count: &j.result.Same}, nil
 		}

@@ -67,14 +67,21 @@ func errKeyNotFound(accessKey string) error {
 	return &Error{Code: CodeNoSuchEntity, Message: fmt.Sprintf("The Access Key with id %s cannot be found.", accessKey), Missing: "access key"}
 }
 
-// KeyLabels holds the optional descriptive fields of an access key. They have no effect on
-// authorization. Releases before 0.4.0 ignore them, and discard them when they update the key.
+// KeyLabels holds the optional fields that describe an access key and its policy. Releases
+// before 0.4.0 ignore them, and discard them when they update the key.
 type KeyLabels struct {
 	Name        string `json:"name,omitempty"`
 	Description string `json:"description,omitempty"`
 	// PolicySource is the MinIO policy that the key's policy was translated from, or "". Releases
 	// before 0.5.0 discard it.
 	PolicySource string `json:"policy_source,omitempty"`
+	// PolicyDialect is the dialect of the key's policy. Releases before 0.6.0 ignore and discard it.
+	PolicyDialect policy.Dialect `json:"policy_dialect,omitempty"`
+}
+
+// storedPolicy returns the key's policy, given its document. Only MinIO has keys with policies.
+func (l *KeyLabels) storedPolicy(doc string) miniopolicy.Stored {
+	return miniopolicy.Stored{Document: doc, Source: l.PolicySource, Dialect: l.PolicyDialect, Origin: miniopolicy.FromMinIOAPI}
 }
 
 // KeySpec describes an access key to create. If both AccessKey and SecretKey are empty, they are
@@ -150,7 +157,9 @@ func (s *Store) validateKeyRestrictions(doc *keyDoc, checkExpiry bool) error {
 	if doc.Policy == "" {
 		return nil
 	}
-	_, err := policy.Compile([]byte(doc.Policy), keyPolicyRules())
+	rules := keyPolicyRules()
+	rules.Strict = doc.PolicyDialect != "" // it must stay possible to disable a key from an earlier release
+	_, err := s.cfg.MinIOMode.Compile(doc.storedPolicy(doc.Policy), rules)
 	return err
 }
 
@@ -296,7 +305,7 @@ func (s *Store) ChangeKey(ctx context.Context, account, user, accessKey string, 
 			d.Expires = *change.Expires
 		}
 		if change.Policy != nil {
-			d.Policy, d.PolicySource = *change.Policy, change.PolicySource
+			d.Policy, d.PolicySource, d.PolicyDialect = *change.Policy, change.PolicySource, change.PolicyDialect
 		}
 		d.Name, d.Description = cmp.Or(change.Name, d.Name), cmp.Or(change.Description, d.Description)
 		if change.SecretKey != "" {

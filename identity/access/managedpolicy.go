@@ -16,7 +16,7 @@ func (s *Store) CreatePolicy(ctx context.Context, spec ManagedPolicy, doc string
 	if err := cmp.Or(checkReservedPolicyName(spec.Name), validateName("policyName", spec.Name, 128)); err != nil {
 		return nil, err
 	}
-	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: spec.Name}); err != nil {
+	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: spec.Name, Strict: true}); err != nil {
 		return nil, err
 	}
 	return s.createPolicy(ctx, spec, Version{Document: doc})
@@ -160,7 +160,7 @@ func (s *Store) AttachmentCounts(ctx context.Context, account string) (map[Attac
 
 // AddVersion adds a version to a managed policy, and optionally makes it the default.
 func (s *Store) AddVersion(ctx context.Context, account, arn, doc string, setDefault bool) (Version, error) {
-	if _, err := policy.Compile([]byte(doc), policy.Rules{}); err != nil {
+	if _, err := policy.Compile([]byte(doc), policy.Rules{Strict: true}); err != nil {
 		return Version{}, err
 	}
 	return s.addVersion(ctx, account, arn, Version{Document: doc}, setDefault, false)
@@ -178,7 +178,7 @@ func (s *Store) addVersion(ctx context.Context, account, arn string, v Version, 
 		v.ID, v.Created = "v"+strconv.Itoa(m.Last), s.cfg.Now().UTC()
 		if v.Source != "" { // keep one source, so that the record fits in a document
 			for i := range m.Versions {
-				m.Versions[i].Source = ""
+				m.Versions[i].Source, m.Versions[i].Dialect = "", ""
 			}
 		}
 		m.Versions, m.Updated = append(m.Versions, v), v.Created
@@ -193,7 +193,7 @@ func (s *Store) addVersion(ctx context.Context, account, arn string, v Version, 
 // ReplacePolicy adds a version to a managed policy and makes it the default. If the policy already
 // has maxVersions versions, the oldest is deleted.
 func (s *Store) ReplacePolicy(ctx context.Context, account, arn, doc string) error {
-	_, err := policy.Compile([]byte(doc), policy.Rules{})
+	_, err := policy.Compile([]byte(doc), policy.Rules{Strict: true})
 	if err == nil {
 		_, err = s.addVersion(ctx, account, arn, Version{Document: doc}, true, true)
 	}

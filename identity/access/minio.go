@@ -104,25 +104,36 @@ func (s *Store) CreateMinIOEntity(ctx context.Context, e Entity) (*Entity, error
 	return s.createEntity(ctx, e)
 }
 
-// newMinIOVersion validates the translation of a MinIO policy and returns a version without an ID.
-func newMinIOVersion(name, doc, source string) (Version, error) {
-	v := Version{Document: doc, Source: string(policy.Compact([]byte(source)))}
-	if _, err := policy.Compile([]byte(doc), policy.Rules{Name: name, MaxSize: miniopolicy.MaxSize}); err != nil {
+// ImportedDescription is the description of the policies that an import from MinIO creates. It also
+// identifies the policies from releases that did not store their source.
+const ImportedDescription = "imported"
+
+// ValidateMinIOPolicy returns the error that CreateMinIOPolicy would return for the document.
+func (s *Store) ValidateMinIOPolicy(doc miniopolicy.Stored) error {
+	_, err := s.newMinIOVersion(doc)
+	return err
+}
+
+// newMinIOVersion validates a MinIO policy and returns a version without an ID.
+func (s *Store) newMinIOVersion(doc miniopolicy.Stored) (Version, error) {
+	v := Version{Document: doc.Document, Source: string(policy.Compact([]byte(doc.Source))), Dialect: doc.Dialect}
+	if _, err := s.cfg.MinIOMode.Compile(doc, policy.Rules{MaxSize: miniopolicy.MaxSize, Strict: true}); err != nil {
 		return v, err
 	}
 	if len(v.Source) > miniopolicy.MaxSize {
 		return v, errQuotaExceeded("PolicySize", miniopolicy.MaxSize)
 	}
-	return v, nil
+	// Older nodes and exports use the translation.
+	_, err := policy.Compile([]byte(v.Document), policy.Rules{MaxSize: miniopolicy.MaxSize})
+	return v, err
 }
 
-// CreateMinIOPolicy is like CreatePolicy, but accepts MinIO's names and larger documents. The
-// document must be the translation of source.
-func (s *Store) CreateMinIOPolicy(ctx context.Context, spec ManagedPolicy, doc, source string) (*ManagedPolicy, error) {
+// CreateMinIOPolicy is like CreatePolicy, but accepts MinIO's names and larger documents.
+func (s *Store) CreateMinIOPolicy(ctx context.Context, spec ManagedPolicy, doc miniopolicy.Stored) (*ManagedPolicy, error) {
 	if err := s.validateMinIOPolicyName(spec.Name); err != nil {
 		return nil, err
 	}
-	v, err := newMinIOVersion(spec.Name, doc, source)
+	v, err := s.newMinIOVersion(doc)
 	if err != nil {
 		return nil, err
 	}
@@ -137,8 +148,8 @@ func (s *Store) validateMinIOPolicyName(name string) error {
 }
 
 // ReplaceMinIOPolicy is like ReplacePolicy, with the documents of CreateMinIOPolicy.
-func (s *Store) ReplaceMinIOPolicy(ctx context.Context, account, arn, doc, source string) error {
-	v, err := newMinIOVersion("", doc, source)
+func (s *Store) ReplaceMinIOPolicy(ctx context.Context, account, arn string, doc miniopolicy.Stored) error {
+	v, err := s.newMinIOVersion(doc)
 	if err == nil {
 		_, err = s.addVersion(ctx, account, arn, v, true, true)
 	}

@@ -15,10 +15,6 @@ import (
 // has no role and belongs to the first account. The identity provider that the operator configured
 // therefore controls the session's permissions.
 
-// federatedSessionClaims lists the claims that identify the user of a federated session. The
-// session's policies can refer to them with condition keys of the form jwt:NAME.
-var federatedSessionClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
-
 func jwtConditionKeys(claims map[string][]string) map[string][]string {
 	keys := make(map[string][]string, len(claims))
 	for name, v := range claims {
@@ -38,7 +34,7 @@ func (s *Store) NewClaimSession(ctx context.Context, rawToken string, opts Sessi
 	if err != nil {
 		return nil, Session{}, err
 	}
-	if opts.web, err = b.newWebIdentity(federatedSessionClaims); err != nil {
+	if opts.web, err = b.newWebIdentity(policy.SessionClaims); err != nil {
 		return nil, Session{}, err
 	}
 	for _, m := range policies {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"holdfast/identity/ldap"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 )
 
@@ -182,13 +183,13 @@ func (e *Entity) clone() *Entity {
 
 // compile compiles the policies of a stored entity. An invalid policy is replaced by one that
 // denies everything.
-func (e *Entity) compile(log *slog.Logger) {
+func (e *Entity) compile(cfg *Config) {
 	for _, name := range e.InlinePolicyNames() {
-		e.inlinePolicies = append(e.inlinePolicies, compileOrDenyAll(log, e.Inline[name], policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
+		e.inlinePolicies = append(e.inlinePolicies, cfg.compileOrDenyAll(miniopolicy.Stored{Document: e.Inline[name]}, policy.Rules{Name: "inline/" + name, MaxSize: maxDocumentLen}))
 	}
 	e.compileDirectoryState()
 	if e.Kind == Role {
-		e.trust = compileOrDenyAll(log, e.Trust, e.trustRules())
+		e.trust = cfg.compileOrDenyAll(miniopolicy.Stored{Document: e.Trust, Dialect: policy.AWS}, e.trustRules())
 	}
 }
 
@@ -197,10 +198,10 @@ func (e *Entity) trustRules() policy.Rules {
 	return policy.Rules{Kind: policy.Trust, Name: e.Name, Account: e.Account, IDs: e.TrustIDs, MaxSize: maxDocumentLen}
 }
 
-func compileOrDenyAll(log *slog.Logger, doc string, rules policy.Rules) *policy.Policy {
-	p, err := policy.Compile([]byte(doc), rules)
+func (c *Config) compileOrDenyAll(doc miniopolicy.Stored, rules policy.Rules) *policy.Policy {
+	p, err := c.MinIOMode.Compile(doc, rules)
 	if err != nil {
-		log.Error("cannot parse stored policy; treating it as deny-all until it is replaced", "policy", rules.Name, "error", err)
+		c.Logger.Error("cannot parse stored policy; treating it as deny-all until it is replaced", "policy", rules.Name, "error", err)
 		return policy.DenyAll(rules.Kind, rules.Name)
 	}
 	return p
@@ -211,9 +212,11 @@ type Version struct {
 	ID       string    `json:"id"` // v1, v2 and so on; never reused
 	Created  time.Time `json:"created"`
 	Document string    `json:"document"`
-	// Source is the MinIO policy that Document was translated from, or "". It has no effect on
-	// authorization. Releases before 0.5.0 discard it when they update the policy.
+	// Source is the MinIO policy that Document was translated from, or "". Releases before 0.5.0
+	// discard it when they update the policy.
 	Source string `json:"source,omitempty"`
+	// Dialect is empty for a document from IAM. Releases before 0.6.0 ignore and discard it.
+	Dialect policy.Dialect `json:"dialect,omitempty"`
 }
 
 // ManagedPolicy is a policy that can be attached to any number of entities in its account.
@@ -231,6 +234,7 @@ type ManagedPolicy struct {
 	Tags        []Tag     `json:"tags,omitempty"`
 
 	compiled       *policy.Policy // compiled form of the default version
+	dialect        policy.Dialect // of compiled
 	administrative bool           // set for the built-in policies that can allow admin actions
 }
 
@@ -253,10 +257,19 @@ func (m *ManagedPolicy) clone() *ManagedPolicy {
 	return &c
 }
 
-func (m *ManagedPolicy) compile(log *slog.Logger) {
+func (m *ManagedPolicy) compile(cfg *Config) {
 	v, _ := m.Version(m.Default)
-	m.compiled = compileOrDenyAll(log, v.Document, policy.Rules{Name: m.Name, MaxSize: maxDocumentLen})
+	doc := miniopolicy.Stored{Document: v.Document, Source: v.Source, Dialect: v.Dialect}
+	// A policy from MinIO keeps its restrictions if it is edited through IAM.
+	if m.Description == ImportedDescription || slices.ContainsFunc(m.Versions, func(v Version) bool { return v.Source != "" }) {
+		doc.Origin = miniopolicy.FromMinIOAPI
+	}
+	m.compiled = cfg.compileOrDenyAll(doc, policy.Rules{Name: m.Name, MaxSize: maxDocumentLen})
+	m.dialect = m.compiled.Dialect()
 }
+
+// Dialect returns the dialect in which the default version of a stored policy is evaluated.
+func (m *ManagedPolicy) Dialect() policy.Dialect { return m.dialect }
 
 // Key describes an access key. It does not expose the secret.
 type Key struct {
@@ -320,9 +333,9 @@ func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 	switch v := v.(type) {
 	case *Entity:
 		v.Kind = Kind(tableIndex - tableUsers)
-		v.compile(s.cfg.Logger)
+		v.compile(&s.cfg)
 	case *ManagedPolicy:
-		v.compile(s.cfg.Logger)
+		v.compile(&s.cfg)
 	case *sourceDoc:
 		source, err := s.decryptSource(v)
 		if err != nil {
@@ -339,7 +352,7 @@ func (s *Store) decodeDocument(tableIndex int, name string, value []byte) any {
 		k := &Key{AccessKey: name, Account: v.Account, User: v.User, Active: !v.Disabled, Paused: v.Paused, Created: v.Created, Expires: v.Expires, Policy: v.Policy,
 			KeyLabels: v.KeyLabels, DirectoryKey: v.DirectoryKey, secret: string(secret), secretMAC: s.macs.secretMAC(secret), usage: s.usageForKey(name)}
 		if k.Policy != "" {
-			k.policies = []*policy.Policy{compileOrDenyAll(s.cfg.Logger, k.Policy, keyPolicyRules())}
+			k.policies = []*policy.Policy{s.cfg.compileOrDenyAll(k.storedPolicy(k.Policy), keyPolicyRules())}
 		}
 		return k
 	}

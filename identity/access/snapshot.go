@@ -66,6 +66,7 @@ type snapshot struct {
 	directoryIndex     func() directoryIndex   // computed on first use
 	denialsByPolicy    sync.Map                // cache for denials
 	hasDirectory       bool                    // see Config.Directory
+	rootNames          map[string]string       // MinIO's aws:username for root users, by account ID
 	hasUnreadableGroup map[string]bool         // by account ID
 	byKey              sync.Map                // cache from access key to *Identity
 	attachmentCounts   sync.Map                // cache from account ID to map[Attachment]int
@@ -89,6 +90,7 @@ func (s *Store) buildIndexes(snap *snapshot) {
 	}
 	root := s.root.Account
 	add(&root)
+	snap.rootNames = map[string]string{root.ID: s.cfg.Root.User}
 	snap.hasUnreadableGroup = map[string]bool{}
 	for name, r := range snap.tables[tableGroups].docs {
 		if account, _, ok := strings.Cut(name, "/"); ok && r.value == nil {
@@ -204,7 +206,7 @@ func (s *snapshot) keyIdentity(k *Key) *Identity {
 	}
 	if i != nil {
 		i.secretMAC, i.Session, i.Ends = k.secretMAC, k.policies, k.Expires
-		i.key = k
+		i.key, i.Delegated = k, k.AccessKey != i.Name
 		s.applyDirectoryKey(i, k)
 	}
 	s.byKey.Store(k.AccessKey, i)
@@ -217,7 +219,9 @@ func (s *snapshot) newIdentity(account, user string, usage *keyUsage) *Identity 
 		return nil
 	}
 	if user == "" {
-		return rootIdentity(a, usage)
+		i := rootIdentity(a, usage)
+		i.Username = s.rootNames[a.ID]
+		return i
 	}
 	e := s.byID[user]
 	if e == nil || e.Kind != User || e.Account != account || s.isSuspended(e) {

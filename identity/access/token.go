@@ -48,6 +48,8 @@ type claims struct {
 	Padding    string       `json:"padding,omitempty"`
 	Web        *webIdentity `json:"web,omitempty"`    // set if the session was created with an identity provider's token
 	Lineage    Lineage      `json:"lineage,omitzero"` // ignored by releases up to 0.3.0
+	// Dialect is the dialect of Policy. Releases before 0.6.0 ignore it.
+	Dialect policy.Dialect `json:"dialect,omitempty"`
 	// Directory is set if the session is derived from a directory user, possibly through roles.
 	Directory *directorySession `json:"ldap,omitempty"`
 
@@ -90,6 +92,9 @@ type Session struct {
 
 // SessionOptions holds the parameters of a new session.
 type SessionOptions struct {
+	// Presigned is set if the request was presigned. MinIO has no such requests, and the console's
+	// share links must not receive the permissions that MinIO implies.
+	Presigned   bool
 	Name        string // role session name
 	Policy      string // optional inline session policy
 	PolicyARNs  []string
@@ -131,7 +136,8 @@ func (s *Store) NewUserSession(ctx context.Context, identity *Identity, accessKe
 	if identity.Type == policy.User {
 		c.Entity = identity.ID
 	}
-	return s.newSession(ctx, c, SessionOptions{Policy: opts.Policy, PolicyARNs: opts.PolicyARNs, Duration: opts.Duration, KeyExpires: identity.Ends, MinTokenLen: opts.MinTokenLen})
+	return s.newSession(ctx, c, SessionOptions{Presigned: opts.Presigned, Policy: opts.Policy, PolicyARNs: opts.PolicyARNs,
+		Duration: opts.Duration, KeyExpires: identity.Ends, MinTokenLen: opts.MinTokenLen})
 }
 
 // NewRoleSession creates a session for a role. The caller must already have authorized the request
@@ -157,17 +163,14 @@ func (s *Store) newSession(ctx context.Context, c claims, opts SessionOptions) (
 	if err := validateTags(opts.Tags); err != nil {
 		return Session{}, err
 	}
-	if opts.Policy != "" {
-		if _, err := policy.Compile([]byte(opts.Policy), policy.Rules{Kind: policy.Session}); err != nil {
-			return Session{}, err
-		}
-		c.Policy = string(policy.Compact([]byte(opts.Policy))) // strip white space to keep the token small
-	}
 	if len(opts.PolicyARNs) > maxSessionPolicies {
 		return Session{}, newError(CodePackedPolicyTooLarge, "A session can have at most %d managed policies.", maxSessionPolicies)
 	}
 	n, err := s.currentSnapshot(ctx)
 	if err != nil {
+		return Session{}, err
+	}
+	if err := s.setSessionPolicy(n, &c, &opts); err != nil {
 		return Session{}, err
 	}
 	for _, arn := range opts.PolicyARNs {
@@ -176,6 +179,11 @@ func (s *Store) newSession(ctx context.Context, c claims, opts SessionOptions) (
 			return Session{}, err
 		}
 		c.Managed = append(c.Managed, Attachment{arn, m.ID})
+	}
+	if c.Web != nil {
+		if err := s.applyMinIOPolicies(n, &c); err != nil {
+			return Session{}, err
+		}
 	}
 	if !opts.KeyExpires.IsZero() {
 		c.KeyExpires = opts.KeyExpires.Unix()
@@ -323,7 +331,7 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 			return nil
 		}
 	case c.Entity == "":
-		identity = rootIdentity(a, nil)
+		identity = snap.newIdentity(a.ID, "", nil)
 	case e == nil || e.Account != c.Account || c.Web != nil && e.Kind != Role:
 		return nil
 	case e.Kind == User:
@@ -352,7 +360,7 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 		snap.applyDirectoryKey(identity, k)
 	}
 	identity.claims, identity.adminGrants = c, snap.sessionAdminGrants(identity, c)
-	identity.Temporary, identity.Expires = true, time.Unix(c.Expires, 0).UTC()
+	identity.Temporary, identity.Delegated, identity.Expires = true, true, time.Unix(c.Expires, 0).UTC()
 	identity.Lineage, identity.directory = c.lineage(), c.Directory
 	if identity.Tags == nil {
 		identity.Tags = map[string][]string{}
@@ -370,7 +378,7 @@ func (s *Store) sessionIdentity(snap *snapshot, c *claims) *Identity {
 	identity.Tags["aws:tokenissuetime"] = []string{time.Unix(c.Issued, 0).UTC().Format(time.RFC3339)}
 	identity.Tags["aws:multifactorauthpresent"] = []string{"false"}
 	if c.Policy != "" {
-		identity.Session = append(identity.Session, compileOrDenyAll(s.cfg.Logger, c.Policy, policy.Rules{Kind: policy.Session, Name: "session"}))
+		identity.Session = append(identity.Session, s.cfg.compileOrDenyAll(snap.sessionPolicy(c), policy.Rules{Kind: policy.Session, Name: "session"}))
 	}
 	for _, m := range c.Managed {
 		bound := policy.DenyAll(policy.Session, m.ARN) // deny everything if the policy was deleted

@@ -16,8 +16,6 @@ type implication struct {
 	grants bool
 	// literal restricts the implication to statements that list the first action without a wildcard.
 	literal bool
-	// usersOnly excludes bucket policies, whose actions must apply to their resources.
-	usersOnly bool
 }
 
 // versionActions lists the actions that MinIO also accepts for requests with a version ID.
@@ -37,12 +35,12 @@ var versionActions = []implication{
 // MinIO, but can make data public in Holdfast.
 var otherImpliedActions = []implication{
 	{minio: policy.GetObjectVersion, here: policy.GetObject, grants: true, literal: true},
-	{minio: policy.GetBucketPolicy, here: policy.GetBucketAcl, usersOnly: true},
-	{minio: policy.GetBucketPolicy, here: policy.GetObjectAcl, usersOnly: true},
-	{minio: policy.GetBucketPolicy, here: policy.GetObjectVersionAcl, usersOnly: true},
-	{minio: policy.PutBucketPolicy, here: policy.PutBucketAcl, usersOnly: true},
-	{minio: policy.PutBucketPolicy, here: policy.PutObjectAcl, usersOnly: true},
-	{minio: policy.PutBucketPolicy, here: policy.PutObjectVersionAcl, usersOnly: true},
+	{minio: policy.GetBucketPolicy, here: policy.GetBucketAcl},
+	{minio: policy.GetBucketPolicy, here: policy.GetObjectAcl},
+	{minio: policy.GetBucketPolicy, here: policy.GetObjectVersionAcl},
+	{minio: policy.PutBucketPolicy, here: policy.PutBucketAcl},
+	{minio: policy.PutBucketPolicy, here: policy.PutObjectAcl},
+	{minio: policy.PutBucketPolicy, here: policy.PutObjectVersionAcl},
 }
 
 // dependentActions lists the actions that allow nothing in MinIO without a second action.
@@ -74,11 +72,6 @@ func (t *translator) removeIneffectiveActions() {
 			s["Action"], t.changed = actions, true
 			return len(actions) == 0
 		})
-		if t.allows(d.action) {
-			t.notes = append(t.notes, "a wildcard allows "+d.action+" here, which MinIO allows only together with "+d.requires)
-		} else {
-			t.notes = append(t.notes, d.action+" was removed, because MinIO allows it only together with "+d.requires)
-		}
 	}
 }
 
@@ -88,12 +81,9 @@ func (t *translator) addImplied(implications []implication) {
 	for _, s := range t.statements {
 		t.addImpliedActions(s, implications)
 		actions := Strings(s["Action"])
-		if t.use != ImportedBucket && (len(actions) == 0 || slices.ContainsFunc(actions, policy.MatchesBucketAction)) {
+		if len(actions) == 0 || slices.ContainsFunc(actions, policy.MatchesBucketAction) {
 			t.addBucketResources(s)
 		}
-	}
-	if allowsWithout(t.statements, policy.DeleteObject, policy.DeleteObjectVersion) {
-		t.notes = append(t.notes, "deleting a specific version requires s3:DeleteObjectVersion here, which was not added")
 	}
 }
 
@@ -104,7 +94,7 @@ func (t *translator) addImpliedActions(s statement, implications []implication) 
 		var added []string
 		for _, i := range implications {
 			listed := slices.Contains(list, i.minio) || !i.literal && MatchesAction(list, i.minio)
-			if listed && !MatchesAction(list, i.here) && (i.grants || !widens) && (!i.usersOnly || t.use != ImportedBucket) {
+			if listed && !MatchesAction(list, i.here) && (i.grants || !widens) {
 				added = append(added, i.here)
 			}
 		}
@@ -123,11 +113,8 @@ func (t *translator) addBucketResources(s statement) {
 		}
 		var added []string
 		for _, resource := range list {
-			switch bucket, exact := bucketResource(resource); {
-			case bucket == "" || slices.Contains(list, bucket) || slices.Contains(added, bucket):
-			case widens && !exact:
-				t.notes = append(t.notes, "in MinIO, "+resource+" also covers the buckets themselves; list the buckets explicitly to allow bucket-level requests")
-			default:
+			bucket, exact := bucketResource(resource)
+			if bucket != "" && (exact || !widens) && !slices.Contains(list, bucket) && !slices.Contains(added, bucket) {
 				added = append(added, bucket)
 			}
 		}
@@ -135,11 +122,10 @@ func (t *translator) addBucketResources(s statement) {
 	}
 }
 
-// extend appends entries to an element of a statement, and records them for the notes.
+// extend appends entries to an element of a statement.
 func (t *translator) extend(s statement, element string, entries []string) {
 	if len(entries) > 0 {
 		s[element], t.changed = append(Strings(s[element]), entries...), true
-		t.added = append(t.added, entries...)
 	}
 }
 

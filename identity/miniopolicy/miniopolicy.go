@@ -1,12 +1,12 @@
-// Package miniopolicy translates policies that were written for MinIO into IAM documents with the
-// same meaning. It is used by the importer and by MinIO's admin API.
+// Package miniopolicy decides which policies have MinIO's meaning (dialect.go), and translates the
+// policies of MinIO's users into IAM documents.
 //
-// A translation has three steps: syntax.go converts the syntax that IAM rejects, implied.go adds the
-// actions and resources that MinIO implies, and tags.go allows tags on uploads and copies. If a
-// statement is ambiguous, the more restrictive interpretation is used. The result uses only syntax
-// that all releases of Holdfast can evaluate.
+// Package policy evaluates the original, after syntax.go has converted the syntax that IAM rejects.
+// The translation is stored with it, for the IAM API and for nodes that run release 0.5.0 or
+// earlier. It approximates MinIO's meaning: implied.go adds the actions and resources that MinIO
+// implies, and tags.go allows tags on uploads and copies.
 //
-// The package does not validate documents. An invalid document stays invalid, so that
+// Translate does not validate documents. An invalid document stays invalid, so that
 // policy.Compile reports the error.
 package miniopolicy
 
@@ -15,6 +15,8 @@ import (
 	"path"
 	"slices"
 	"strings"
+
+	"holdfast/identity/policy"
 )
 
 // MaxSize is the maximum size of a translated user policy in bytes, excluding white space. MinIO
@@ -27,8 +29,8 @@ type Use uint8
 const (
 	// ImportedUser is the policy of a user, group or service account in an import.
 	ImportedUser Use = iota
-	// ImportedBucket is a bucket policy in an import.
-	ImportedBucket
+	// BucketPolicy is a bucket policy. The translation corrects only the case of element names.
+	BucketPolicy
 	// AdminAPI is a policy that a client stores through MinIO's admin API. Its author may have written
 	// it for Holdfast, so the translation keeps the entries that have no effect in MinIO.
 	AdminAPI
@@ -36,11 +38,11 @@ const (
 	SyntaxOnly
 )
 
-// Translation is a MinIO policy rewritten to have the same meaning in Holdfast.
+// Translation is a MinIO policy rewritten as an IAM document.
 type Translation struct {
 	// Text is the IAM document. It is empty if an imported policy has no statement with an effect.
 	Text string
-	// Notes describes the changes and the remaining differences, for the operator.
+	// Notes describes the differences from MinIO, for the operator.
 	Notes []string
 }
 
@@ -51,54 +53,76 @@ type translator struct {
 	top        map[string]any
 	statements []statement
 	changed    bool // text is outdated
-	added      []string
 	notes      []string
 }
 
-// Translate translates a policy.
+// Translate translates a policy. It returns a policy that exceeds a limit unchanged.
 func Translate(doc []byte, use Use) Translation {
+	if isTooLarge(doc) {
+		return Translation{Text: string(doc)}
+	}
 	t := newTranslator(doc, use)
 	if t.top == nil {
 		return Translation{Text: t.text}
 	}
-	if t.convertSyntax(); use == SyntaxOnly {
+	if use == ImportedUser {
+		t.removeAdminStatements("Allow")
+	}
+	if t.noteDifferences(); use == BucketPolicy {
 		return Translation{t.encode(), t.notes}
 	}
-	if use != AdminAPI {
-		t.removeIneffectiveActions()
-	}
-	t.addImplied(slices.Concat(versionActions, otherImpliedActions))
-	t.addUploadTags()
-	if len(t.added) > 0 {
-		t.notes = append(t.notes, "added entries that MinIO implies: "+strings.Join(sortedSet(t.added), ", "))
+	if t.convertSyntax(); use != SyntaxOnly {
+		t.approximate()
 	}
 	return Translation{t.encode(), t.notes}
 }
 
-// EarlierTranslations returns the documents that imports by releases up to 0.4.0 stored for a user
+func isTooLarge(doc []byte) bool {
+	return len(doc) > policy.MaxRaw || len(policy.Compact(doc)) > MaxSize
+}
+
+// noteDifferences adds notes about the statements that need the operator's attention.
+func (t *translator) noteDifferences() {
+	if allowsWithout(t.statements, policy.DeleteObject, policy.DeleteObjectVersion) {
+		t.notes = append(t.notes, "deleting a specific version requires s3:DeleteObjectVersion here, which was not added")
+	}
+	if strings.Contains(t.text, "aws:SourceIp") {
+		t.notes = append(t.notes, "if clients connect through a proxy, list it in --trusted-proxy, or aws:SourceIp will not be the client's address")
+	}
+}
+
+// approximate changes the permissions so that AWS's meaning of the policy is close to MinIO's.
+func (t *translator) approximate() {
+	if t.use != AdminAPI {
+		t.removeIneffectiveActions()
+	}
+	t.addImplied(slices.Concat(versionActions, otherImpliedActions))
+	t.addUploadTags()
+}
+
+// EarlierTranslations returns the documents that imports by releases up to 0.5.0 stored for a user
 // policy.
 func EarlierTranslations(doc []byte) []string {
 	t := newTranslator(doc, ImportedUser)
-	if t.top == nil {
+	if t.top == nil || isTooLarge(doc) {
 		return []string{t.text}
 	}
+	t.removeAdminStatements("Allow", "Deny")
 	t.convertSyntax()
 	unexpanded := t.encode()
 	t.addImplied(versionActions)
 	withoutTags := t.encode()
 	t.addUploadTags()
-	return []string{unexpanded, withoutTags, t.encode()}
+	return []string{unexpanded, withoutTags, t.encode(), Translate([]byte(unexpanded), ImportedUser).Text}
 }
 
-// HasDeny reports whether a policy has a Deny statement for anything but admin actions.
+// HasDeny reports whether a policy has a Deny statement.
 func HasDeny(doc []byte) bool {
-	return slices.ContainsFunc(newTranslator(doc, ImportedUser).statements, func(s statement) bool {
-		return s["Effect"] == "Deny" && !s.hasOnlyActionsOf("admin")
-	})
+	return slices.ContainsFunc(newTranslator(doc, ImportedUser).statements, func(s statement) bool { return s["Effect"] == "Deny" })
 }
 
 // newTranslator decodes doc. The result has no top element unless doc is an object whose statements
-// are objects.
+// are objects, and within the limit on their number.
 func newTranslator(doc []byte, use Use) *translator {
 	t := &translator{use: use, text: string(doc)}
 	var top map[string]any
@@ -116,7 +140,7 @@ func newTranslator(doc []byte, use Use) *translator {
 		t.correctCase(s, "Sid", "Effect", "Principal", "Action", "NotAction", "Resource", "NotResource", "Condition")
 		t.statements = append(t.statements, s)
 	}
-	if len(t.statements) > 0 {
+	if len(t.statements) > 0 && len(t.statements) <= policy.MaxStatements {
 		t.top = top
 	}
 	return t

@@ -21,7 +21,6 @@ func singleStatementPolicy(rest string) string {
 func TestTranslationPreservesPolicyMeaning(t *testing.T) {
 	for _, row := range []struct {
 		name, from, want string
-		ofBucket         bool
 	}{
 		{name: "all of a bucket", from: `"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::b/*"]`,
 			want: `"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::b/*","arn:aws:s3:::b"]`},
@@ -53,14 +52,8 @@ func TestTranslationPreservesPolicyMeaning(t *testing.T) {
 			want: `"Effect":"Allow","Action":"s3:PutBucketPolicy","Resource":"*"`},
 		{name: "ACLs are denied", from: `"Effect":"Deny","Action":"s3:PutBucketPolicy","Resource":"*"`,
 			want: `"Effect":"Deny","Action":["s3:PutBucketPolicy","s3:PutBucketAcl","s3:PutObjectAcl","s3:PutObjectVersionAcl"],"Resource":"*"`},
-		{name: "a bucket's own policy", ofBucket: true, from: `"Effect":"Allow","Principal":"*","Action":["s3:*"],"Resource":["arn:aws:s3:::b/*"]`,
-			want: `"Effect":"Allow","Principal":"*","Action":["s3:*"],"Resource":["arn:aws:s3:::b/*"]`},
 	} {
-		use := ImportedUser
-		if row.ofBucket {
-			use = ImportedBucket
-		}
-		tr := newTranslator([]byte(singleStatementPolicy(row.from)), use)
+		tr := newTranslator([]byte(singleStatementPolicy(row.from)), ImportedUser)
 		tr.addImplied(slices.Concat(versionActions, otherImpliedActions))
 		got := tr.encode()
 		var a, b any
@@ -72,9 +65,6 @@ func TestTranslationPreservesPolicyMeaning(t *testing.T) {
 		}
 		if !reflect.DeepEqual(a, b) {
 			t.Errorf("%s: %s", row.name, got)
-		}
-		if noted := len(tr.added) > 0 || strings.Contains(fmt.Sprint(tr.notes), "also covers"); noted != (row.from != row.want || strings.Contains(row.name, "would reach")) {
-			t.Errorf("%s: notes %q", row.name, tr.notes)
 		}
 	}
 }
@@ -129,4 +119,37 @@ func TestBuiltInVariantsEqualTheirTranslation(t *testing.T) {
 			t.Errorf("%s: got %v, want %v", name, got, want)
 		}
 	}
+}
+
+func TestEqualSidsCostNoMoreThanDistinctSids(t *testing.T) {
+	for _, n := range []int{policy.MaxStatements, 6000} {
+		allocations := func(step int) float64 {
+			statements := make([]string, n)
+			for i := range statements {
+				statements[i] = fmt.Sprintf(`{"Sid":"a-%d"}`, i*step)
+			}
+			doc := []byte(`{"Statement":[` + strings.Join(statements, ",") + `]}`)
+			return testing.AllocsPerRun(1, func() { Translate(doc, AdminAPI) })
+		}
+		if equal, distinct := allocations(0), allocations(1); equal > 2*distinct+100 {
+			t.Errorf("%d statements: %v allocations with equal Sids, and %v with distinct Sids", n, equal, distinct)
+		}
+	}
+}
+
+// A stored policy that becomes invalid would deny everything after an upgrade.
+func FuzzStoredPolicyStaysValid(f *testing.F) {
+	f.Add(singleStatementPolicy(`"Sid":"a b","Effect":"Deny","Action":"admin:*"`))
+	f.Add(`{"Statement":{"Effect":"Allow","Action":"s3:GetObject","Resource":"arn:aws:s3:::b/${a/${aws:username}${"}}`)
+	f.Add(singleStatementPolicy(`"Effect":"Allow","Action":"s3:*","Resource":"*","Condition":{"StringLike":{"s3:prefix":"${jwt:sub, 'a'}${*}"}}`))
+	f.Fuzz(func(t *testing.T, source string) {
+		stored, rules := Mode(true).Prepare([]byte(source)), policy.Rules{MaxSize: MaxSize}
+		if _, err := policy.Compile([]byte(stored.Document), rules); err != nil {
+			return
+		}
+		stored.Dialect = ""
+		if p, err := Mode(false).Compile(stored, rules); err != nil || p.Dialect() != policy.Both {
+			t.Fatalf("%s: %v", source, err)
+		}
+	})
 }

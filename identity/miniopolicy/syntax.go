@@ -27,19 +27,22 @@ func (t *translator) correctCase(object map[string]any, names ...string) {
 	}
 }
 
+// removeAdminStatements removes the statements that have only admin actions and one of the effects.
+func (t *translator) removeAdminStatements(effects ...string) {
+	before := len(t.statements)
+	t.statements = slices.DeleteFunc(t.statements, func(s statement) bool {
+		effect, _ := s["Effect"].(string)
+		return s.hasOnlyActionsOf("admin") && slices.Contains(effects, effect)
+	})
+	if len(t.statements) < before {
+		t.changed = true
+		t.notes = append(t.notes, "MinIO admin permissions (admin:…) were removed because they have no effect in Holdfast")
+	}
+}
+
 // convertSyntax rewrites the elements of a user policy that MinIO accepts and IAM rejects.
 func (t *translator) convertSyntax() {
-	if t.use == ImportedBucket {
-		return
-	}
-	if t.use == ImportedUser {
-		before := len(t.statements)
-		if t.statements = slices.DeleteFunc(t.statements, func(s statement) bool { return s.hasOnlyActionsOf("admin") }); len(t.statements) < before {
-			t.changed = true
-			t.notes = append(t.notes, "MinIO admin permissions (admin:…) were removed because they have no effect in Holdfast")
-		}
-	}
-	sids := map[string]bool{}
+	sids := map[string]int{}
 	for _, s := range t.statements {
 		if _, exists := s["Principal"]; exists { // MinIO ignores the element in a user policy
 			delete(s, "Principal")
@@ -60,8 +63,8 @@ func (t *translator) set(s statement, element, value string) {
 }
 
 // uniqueSid returns the letters and digits of sid, followed by a number if the result is already in
-// use. It adds the result to used.
-func uniqueSid(sid string, used map[string]bool) string {
+// use. It updates used, which maps each Sid to the last number that was appended to it, or to 1.
+func uniqueSid(sid string, used map[string]int) string {
 	base := strings.Map(func(c rune) rune {
 		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' {
 			return c
@@ -69,10 +72,11 @@ func uniqueSid(sid string, used map[string]bool) string {
 		return -1
 	}, sid)
 	sid = base
-	for n := 2; sid != "" && used[sid]; n++ {
-		sid = base + strconv.Itoa(n)
+	for sid != "" && used[sid] > 0 {
+		used[base]++
+		sid = base + strconv.Itoa(used[base])
 	}
-	used[sid] = true
+	used[sid] = 1
 	return sid
 }
 

@@ -16,11 +16,24 @@ const keySourceIP = "aws:sourceip"
 // other value that is not an IP address is treated the same way.
 const UnknownAddress = "unknown"
 
-// readsUnknownAddress reports whether keys includes aws:SourceIp and the request's value for that
-// key is not an IP address.
-func (e *env) readsUnknownAddress(keys []string) bool {
-	return slices.Contains(keys, keySourceIP) && slices.ContainsFunc(e.Keys[keySourceIP], func(v string) bool {
+// readsUnknown reports whether the value of one of the keys cannot be determined.
+func (e *env) readsUnknown(keys []string) bool {
+	if slices.ContainsFunc(keys, e.isUnknownMinIOKey) {
+		return true
+	}
+	unknown := slices.Contains(keys, keySourceIP) && slices.ContainsFunc(e.Keys[keySourceIP], func(v string) bool {
 		_, err := netip.ParseAddr(v)
 		return err != nil
 	})
+	e.unknownAddress = e.unknownAddress || unknown
+	return unknown
+}
+
+// AddressHint returns a suffix for the message of a denial that an unknown address may have caused,
+// or "" for any other decision.
+func (d Decision) AddressHint() string {
+	if !d.unknownAddress {
+		return ""
+	}
+	return "; a policy depends on the client's address, which is unknown unless the proxy is listed in --trusted-proxy and sends X-Forwarded-For"
 }

@@ -30,8 +30,21 @@ func (e *env) hideUnsafeVariables(hide bool) {
 
 // affects reports whether the caveats can change the result of a condition. v may be nil.
 func (v *Caveats) affects(c *condition) bool {
-	return v != nil && (c.key == v.Partial || len(v.Former[c.key]) > 0 ||
-		slices.ContainsFunc(v.Unsafe, func(key string) bool { return slices.Contains(c.reads, key) }))
+	return v != nil && (takesValueFrom(c.key, v.Partial) || len(v.formerValues(c.key)) > 0 ||
+		slices.ContainsFunc(c.reads, func(key string) bool { return takesValueFrom(key, v.Unsafe...) }))
+}
+
+// takesValueFrom reports whether a compiled key is one of the sources, or an alias for one of them.
+func takesValueFrom(key string, sources ...string) bool {
+	return len(sources) > 0 && slices.ContainsFunc(requestKeys(key), func(k string) bool { return slices.Contains(sources, k) })
+}
+
+// formerValues returns the former values of a compiled key.
+func (v *Caveats) formerValues(key string) (values []string) {
+	for _, source := range requestKeys(key) {
+		values = append(values, v.Former[source]...)
+	}
+	return values
 }
 
 // isConditionMet evaluates a condition of an Allow or Deny statement, and resolves each uncertainty
@@ -40,13 +53,16 @@ func (v *Caveats) isConditionMet(c *condition, allow bool, e *env) bool {
 	matchGrants := allow != c.negate
 	e.hideUnsafeVariables(matchGrants && !c.comparesWholeValues())
 	defer e.hideUnsafeVariables(false)
-	if !matchGrants && slices.ContainsFunc(v.Former[c.key], func(value string) bool { return c.namesValue(e, value) }) {
+	if !matchGrants && slices.ContainsFunc(v.formerValues(c.key), func(value string) bool { return c.namesValue(e, value) }) {
 		return !allow
 	}
 	met := c.evaluate(e)
 	// Further values can satisfy a condition on any value, and violate a condition on all values.
 	needsAny := c.set == setAny || c.set == setNone && !c.negate
-	if c.key == v.Partial && (met != needsAny || len(e.lookupKey(c.key)) == 0) {
+	if c.minio && c.negate && !c.ifExists { // the negation includes the qualifier
+		needsAny = c.set == setAll
+	}
+	if takesValueFrom(c.key, v.Partial) && (met != needsAny || len(e.lookupKey(c.key)) == 0) {
 		return !allow
 	}
 	return met
@@ -54,7 +70,7 @@ func (v *Caveats) isConditionMet(c *condition, allow bool, e *env) bool {
 
 // comparesWholeValues reports whether the condition uses no variable as part of a path.
 func (c *condition) comparesWholeValues() bool {
-	return c.key != "s3:prefix" && c.class != classARN &&
+	return baseKey(c.key) != "s3:prefix" && c.class != classARN &&
 		!slices.ContainsFunc(c.values, func(v conditionValue) bool { return v.pattern.dynamic && len(v.pattern.tokens) > 1 })
 }
 
@@ -76,8 +92,10 @@ func (s *statement) deniesFormerID(p *Principal) bool {
 // Denials returns a policy with only the Deny statements of p, or nil if there are none.
 func (p *Policy) Denials() *Policy {
 	denials := *p
-	denials.statements = slices.DeleteFunc(slices.Clone(p.statements), func(s statement) bool { return s.allow })
-	if len(denials.statements) == 0 {
+	isAllow := func(s statement) bool { return s.allow }
+	denials.statements = slices.DeleteFunc(slices.Clone(p.statements), isAllow)
+	denials.minio = slices.DeleteFunc(slices.Clone(p.minio), isAllow)
+	if len(denials.statements)+len(denials.minio) == 0 {
 		return nil
 	}
 	return &denials

@@ -13,6 +13,9 @@ import (
 // evaluate reports whether the request satisfies the condition.
 func (c *condition) evaluate(e *env) bool {
 	have := e.lookupKey(c.key)
+	if c.minio && c.negate && !c.ifExists {
+		return c.evaluateNegationInMinIO(e, have)
+	}
 	if c.class == classNull {
 		for i := range c.values {
 			if c.values[i].boolean == (len(have) == 0) {
@@ -72,6 +75,9 @@ func (c *condition) matchesOne(e *env, v *conditionValue, requestValue string) b
 	case classBool:
 		return v.boolean && strings.EqualFold(requestValue, "true") || !v.boolean && strings.EqualFold(requestValue, "false")
 	case classBinary:
+		if c.minio { // MinIO does not decode the value of the request
+			return requestValue == string(v.binary)
+		}
 		b, err := base64.StdEncoding.DecodeString(requestValue)
 		return err == nil && bytes.Equal(b, v.binary)
 	case classAddress:

@@ -13,6 +13,7 @@ type condition struct {
 	comparison
 	set      setQualifier
 	ifExists bool
+	minio    bool   // whether the condition has MinIO's meaning
 	key      string // in lower case
 	values   []conditionValue
 	reads    []string // condition keys that affect the result: the key field and any variables in the values
@@ -147,7 +148,10 @@ func (r Rules) parseConditions(n node, allowVariables bool) ([]condition, error)
 				return nil, r.newError(faultJSON, k.name, "Condition, "+m.name+": the key "+quoted(k.name)+" appears twice; condition keys are case-insensitive")
 			}
 			seen[c.key] = true
-			if !r.isValidConditionKey(c.key) {
+			if r.Dialect == MinIO {
+				c.useMinIOKey(k.value)
+			}
+			if !c.minio && !r.isValidConditionKey(c.key) {
 				return nil, r.newError(faultKey, k.name, "Condition, "+m.name+": "+r.conditionKeyHint(k.name))
 			}
 			if err := r.parseValues(&c, k.value, allowVariables); err != nil {
@@ -178,7 +182,8 @@ func (r Rules) parseValues(c *condition, n node, allowVariables bool) error {
 	}
 	c.values = make([]conditionValue, 0, len(texts))
 	for _, text := range texts {
-		v, ok := c.parseValue(text, allowVariables)
+		v, ok := c.parseValue(r.rewriteVariables(text), allowVariables)
+		v.text = text
 		if !ok && c.class == classAddress {
 			return r.newError(faultAddress, text, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.describe())
 		}
@@ -194,7 +199,6 @@ func (r Rules) parseValues(c *condition, n node, allowVariables bool) error {
 }
 
 func (c *condition) parseValue(text string, allowVariables bool) (v conditionValue, ok bool) {
-	v.text = text
 	var err error
 	switch c.class {
 	case classString, classFold:

@@ -6,6 +6,8 @@
 //   - Policy: a document that is compiled once by Compile and then shared by any number of
 //     requests.
 //   - Statement: one rule of a policy, with its principals, actions, resources and conditions.
+//   - Dialect: the meaning of a document, which is AWS's, MinIO's or both. This comment describes
+//     AWS's. The differences are in dialect.go, minioactions.go and miniokeys.go.
 //   - Request: a principal, an action and a resource, with the request's condition keys and time.
 //   - Policies: all policies that apply to one request.
 //   - Decision: allow, explicit deny or implicit deny, with the statement that caused it.

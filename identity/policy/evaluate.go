@@ -54,16 +54,21 @@ type Decision struct {
 	// Prerequisite is set if a wildcard matches the action, but this other action is denied. The
 	// remaining fields then describe the denial of the other action.
 	Prerequisite string
+
+	unknownAddress bool // a statement for the request depends on the client's address, which is unknown
+	secondPass     bool // Statement is an index into the statements of the second pass
 }
 
 // Allowed reports whether the request is allowed.
 func (d Decision) Allowed() bool { return d.Effect == Allow }
 
 // Reason explains a denial in AWS's wording. It reveals no names except those of actions.
-func (d Decision) Reason(action string) string {
+func (d Decision) Reason(action string) string { return d.cause(action) + d.AddressHint() }
+
+func (d Decision) cause(action string) string {
 	if other := d.Prerequisite; other != "" {
 		d.Prerequisite = ""
-		return "because a wildcard grants this action only together with " + other + ", which is denied " + d.Reason(other) +
+		return "because a wildcard grants this action only together with " + other + ", which is denied " + d.cause(other) +
 			"; name " + action + " in the policy to allow it separately"
 	}
 	switch d.Effect {
@@ -86,13 +91,17 @@ const (
 
 // statementMatch identifies a statement that applies to the request.
 type statementMatch struct {
-	policy *Policy
-	index  int
-	grade  matchGrade
+	policy     *Policy
+	index      int
+	grade      matchGrade
+	secondPass bool
 }
 
 func (m statementMatch) decision(effect Effect) Decision {
-	return Decision{Effect: effect, By: m.policy.kind.String(), Policy: m.policy.name, Sid: m.policy.statements[m.index].sid, Statement: m.index, Source: m.policy}
+	return Decision{
+		Effect: effect, By: m.policy.kind.String(), Policy: m.policy.name, Sid: m.policy.statementsOfPass(m.secondPass)[m.index].sid,
+		Statement: m.index, Source: m.policy, secondPass: m.secondPass,
+	}
 }
 
 func decisionWithoutStatement(effect Effect, by string) Decision {
@@ -103,8 +112,12 @@ func decisionWithoutStatement(effect Effect, by string) Decision {
 // matching Deny statement in *deny. It stores a matching Allow statement in *allow if that
 // statement names the principal more specifically than the statement already stored there.
 func (p *Policy) findMatches(e *env, deny, allow *statementMatch) {
-	for i := range p.statements {
-		s := &p.statements[i]
+	if p.ignoresCaller(e) {
+		return
+	}
+	statements := p.statementsOfPass(e.secondPass)
+	for i := range statements {
+		s := &statements[i]
 		if s.allow && allow.grade >= gradeEntity && (s.principals == nil || allow.grade == gradeSession) {
 			continue // cannot improve on the existing Allow
 		}
@@ -112,10 +125,10 @@ func (p *Policy) findMatches(e *env, deny, allow *statementMatch) {
 		switch {
 		case g == gradeNone:
 		case !s.allow:
-			*deny = statementMatch{p, i, g}
+			*deny = statementMatch{p, i, g, e.secondPass}
 			return
 		case g > allow.grade:
-			*allow = statementMatch{p, i, g}
+			*allow = statementMatch{p, i, g, e.secondPass}
 		}
 	}
 }
@@ -143,7 +156,22 @@ func collectMatches(e *env, p *Policies) (matches matchSet) {
 }
 
 // Evaluate decides whether the policies allow or deny a request.
+//
+// If a policy has MinIO's meaning, the request must be allowed in two passes. A policy in the
+// dialect Both has AWS's meaning in the first pass and MinIO's in the second. The passes also check
+// different actions where MinIO's dialect requires two, which may come from different policies.
 func Evaluate(r *Request, p *Policies) Decision {
+	d := evaluatePass(r, p)
+	if d.Effect != ExplicitDeny && p.HasMinIOMeaning() {
+		second := r.inSecondPass()
+		if other := evaluatePass(&second, p); other.Effect == ExplicitDeny || d.Allowed() && !other.Allowed() {
+			return other
+		}
+	}
+	return d
+}
+
+func evaluatePass(r *Request, p *Policies) Decision {
 	d := evaluateAction(r, p)
 	if d.Allowed() && Prerequisite(r.Action) != "" {
 		return checkPrerequisite(r, p, d)
@@ -151,17 +179,19 @@ func Evaluate(r *Request, p *Policies) Decision {
 	return d
 }
 
-// evaluateAction is like Evaluate, but ignores the action's prerequisite.
-func evaluateAction(r *Request, p *Policies) Decision {
+// evaluateAction is like evaluatePass, but ignores the action's prerequisite.
+func evaluateAction(r *Request, p *Policies) (d Decision) {
 	e := newEnv(r)
-	v := collectMatches(&e, p)
-	if v.deny.policy != nil {
-		return v.deny.decision(ExplicitDeny)
+	switch v := collectMatches(&e, p); {
+	case v.deny.policy != nil:
+		d = v.deny.decision(ExplicitDeny)
+	case v.bucketDeny.policy != nil && !isOwnerManagingPolicy(&e, p):
+		d = v.bucketDeny.decision(ExplicitDeny)
+	default:
+		d = v.decide(r, p)
 	}
-	if v.bucketDeny.policy != nil && !isOwnerManagingPolicy(&e, p) {
-		return v.bucketDeny.decision(ExplicitDeny)
-	}
-	return v.decide(r, p)
+	d.unknownAddress = e.unknownAddress && !d.Allowed()
+	return d
 }
 
 // decide returns the decision for a request that no statement denies.

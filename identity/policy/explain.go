@@ -10,7 +10,7 @@ func (d Decision) StatementJSON() string {
 	if d.Source == nil {
 		return ""
 	}
-	return string(d.Source.statements[d.Statement].appendJSON(nil))
+	return string(d.Source.statementsOfPass(d.secondPass)[d.Statement].appendJSON(nil))
 }
 
 // MissingConditionKeys returns the condition keys that could affect the decision but have no value
@@ -21,7 +21,7 @@ func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
 	}
 	e := newEnv(r)
 	for _, one := range slices.Concat(p.Identity, p.Session, []*Policy{p.Bucket}) {
-		if one == nil {
+		if one == nil || one.ignoresCaller(&e) {
 			continue
 		}
 		for _, s := range one.statements {
@@ -31,8 +31,8 @@ func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
 			}
 			for i := range conditions {
 				c := &conditions[i]
-				missing := len(e.lookupKey(c.key)) == 0 || e.readsUnknownAddress([]string{c.key})
-				if missing && !slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, c.key) }) {
+				missing := len(e.lookupKey(c.key)) == 0 || e.readsUnknown([]string{c.key})
+				if missing && !slices.ContainsFunc(keys, func(k string) bool { return strings.EqualFold(k, c.keyText) }) {
 					keys = append(keys, c.keyText)
 				}
 			}

@@ -27,7 +27,7 @@ func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 		switch {
 		case s.match(&e) == gradeNone:
 		case !s.allow:
-			return statementMatch{trust, i, gradeEntity}.decision(ExplicitDeny)
+			return statementMatch{policy: trust, index: i, grade: gradeEntity}.decision(ExplicitDeny)
 		case allowed < 0 && s.trustsProviderUser(&e):
 			allowed = i
 		}
@@ -35,7 +35,7 @@ func EvaluateWebIdentity(r *Request, trust *Policy) Decision {
 	if allowed < 0 {
 		return decisionWithoutStatement(ImplicitDeny, Trust.String())
 	}
-	return statementMatch{trust, allowed, gradeEntity}.decision(Allow)
+	return statementMatch{policy: trust, index: allowed, grade: gradeEntity}.decision(Allow)
 }
 
 // trustsProviderUser reports whether the statement names the token's provider and is restricted to

@@ -3,20 +3,20 @@ package policy
 import "slices"
 
 // ConditionKeys returns the condition keys that the policy uses in conditions and variables. The
-// keys are in lower case, sorted and unique. No other keys of a Request affect the policy. The
-// caller must not modify the slice.
+// keys are sorted, unique and in lower case, except for the tag in a key with MinIOKeyPrefix. No
+// other keys of a Request affect the policy. The caller must not modify the slice.
 func (p *Policy) ConditionKeys() []string { return p.keys }
 
 func (p *Policy) collectConditionKeys() []string {
 	var all []string
 	p.forEachToken(func(t *token) {
 		if t.kind == variable {
-			all = append(all, t.key)
+			all = append(all, requestKeys(t.key)...)
 		}
 	})
 	for i := range p.statements {
 		for _, c := range p.statements[i].conditions {
-			all = append(all, c.key)
+			all = append(all, requestKeys(c.key)...)
 		}
 	}
 	return slices.Compact(sortInPlace(all))

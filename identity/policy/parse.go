@@ -2,14 +2,27 @@ package policy
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 )
 
 // Compile parses and validates a policy document. If the document is invalid, it returns an *Error
 // with AWS's code and message.
 func Compile(doc []byte, rules Rules) (*Policy, error) {
+	switch rules.Dialect = cmp.Or(rules.Dialect, AWS); rules.Dialect {
+	case AWS, MinIO:
+		return compileMeaning(doc, rules)
+	case Both:
+		return compileBoth(doc, rules)
+	}
+	return nil, rules.newError(faultSyntax, "", "the dialect must be aws, minio or both, but is "+quoted(string(rules.Dialect)))
+}
+
+// compileMeaning compiles one meaning of a document: MinIO's in the dialect MinIO, or else AWS's.
+func compileMeaning(doc []byte, rules Rules) (*Policy, error) {
 	if len(doc) > MaxRaw {
 		return nil, rules.errTooLong(int64(len(doc)))
 	}
@@ -28,7 +41,7 @@ func Compile(doc []byte, rules Rules) (*Policy, error) {
 	if compact.Len() > rules.sizeLimit() {
 		return nil, rules.errTooLarge(rules.sizeLimit(), fmt.Sprintf("the document has %d bytes, excluding white space", compact.Len()))
 	}
-	p := &Policy{kind: rules.Kind, name: rules.Name, size: compact.Len()}
+	p := &Policy{kind: rules.Kind, name: rules.Name, dialect: rules.Dialect, size: compact.Len()}
 	statements, err := rules.parseDocument(p, n)
 	if err != nil {
 		return nil, err
@@ -40,7 +53,16 @@ func Compile(doc []byte, rules Rules) (*Policy, error) {
 	if n := p.countQuestionMarks(); n > maxQuestionMarks {
 		return nil, rules.newError(faultTooMany, "", fmt.Sprintf("the document has %d ? wildcards, but the maximum is %d", n, maxQuestionMarks))
 	}
+	if rules.Dialect == MinIO {
+		p.minio = p.statements
+		p.anonymousOnly = p.kind == Bucket && !slices.ContainsFunc(p.statements, func(s statement) bool { return s.exceedsMinIO() })
+	}
 	p.keys = p.collectConditionKeys()
+	for _, key := range p.keys {
+		if hint := rules.unusableKeyHint(key); rules.Strict && hint != "" {
+			return nil, rules.newError(faultSyntax, "", "the condition key "+quoted(baseKey(key))+" is not supported: "+hint)
+		}
+	}
 	return p, nil
 }
 
@@ -76,8 +98,8 @@ func (r Rules) parseDocument(p *Policy, n node) ([]node, error) {
 		return nil, &Error{CodeMalformedPolicy, "Could not parse the policy: Statement is empty!", ""}
 	case len(statements.items) == 0:
 		return nil, r.newError(faultEmpty, "Statement", "Statement is empty")
-	case len(statements.items) > maxStatements:
-		return nil, r.newError(faultTooMany, "", fmt.Sprintf("the document has %d statements, but the maximum is %d", len(statements.items), maxStatements))
+	case len(statements.items) > MaxStatements:
+		return nil, r.newError(faultTooMany, "", fmt.Sprintf("the document has %d statements, but the maximum is %d", len(statements.items), MaxStatements))
 	}
 	return statements.items, nil
 }
@@ -94,7 +116,7 @@ func (r Rules) missingStatementHint() string {
 func (r Rules) parseStatements(p *Policy, nodes []node) error {
 	sids := map[string]bool{}
 	for i, n := range nodes {
-		s, err := r.parseStatement(n, p.version == version2012)
+		s, err := r.parseStatement(n, p.version == version2012 || r.Dialect == MinIO)
 		if err != nil {
 			return withStatementLocation(err, i, s.sid)
 		}
@@ -150,6 +172,7 @@ func (r Rules) parseStatement(n node, allowVariables bool) (s statement, err err
 	if err != nil {
 		return s, err
 	}
+	s.minio = r.Dialect == MinIO
 	if e.sid != nil {
 		if s.sid = e.sid.text; e.sid.typ != jsonString {
 			return s, r.newError(faultSyntax, "Sid", "Sid must be a string")

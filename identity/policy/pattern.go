@@ -143,7 +143,7 @@ func (e *env) expandVariables(tokens, buf []token) ([]token, bool) {
 	for _, t := range tokens {
 		if t.kind == variable {
 			switch values := e.lookupKey(t.key); {
-			case slices.Contains(e.hiddenVariables, t.key):
+			case takesValueFrom(t.key, e.hiddenVariables...):
 				return nil, false
 			case len(values) == 1:
 				t = token{kind: literal, text: values[0]}

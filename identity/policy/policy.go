@@ -34,13 +34,19 @@ const (
 	// MaxRaw is the maximum size of a document including white space, as in IAM.
 	MaxRaw = 128 << 10
 
-	maxStatements    = 512 // about 20 KiB of minimal statements
+	// MaxStatements is the maximum number of statements: about 20 KiB of minimal ones.
+	MaxStatements = 512
+
 	maxQuestionMarks = 128 // each ? wildcard may be tried at every position of a key
 )
 
 // Rules holds the options for compiling a document.
 type Rules struct {
 	Kind Kind
+	// Dialect selects the meaning of the document. The default is AWS.
+	Dialect Dialect
+	// MinIODocument, if set, replaces the document for MinIO's meaning in the dialect Both.
+	MinIODocument []byte
 	// Name identifies the policy in decisions. It is the name of a managed policy, or
 	// "inline/NAME".
 	Name string
@@ -59,6 +65,7 @@ type Rules struct {
 	//   - As in S3, a bucket policy's actions must apply to its resources, and its condition keys
 	//     must apply to its actions.
 	//   - A trust policy must not allow every user of an identity provider.
+	//   - A policy must not use a condition key of MinIO that would never match.
 	//
 	// Set Strict only for new documents, because stored documents may have been accepted by a
 	// release with different checks.
@@ -92,6 +99,10 @@ type Policy struct {
 	size       int
 	public     bool
 	keys       []string
+
+	dialect       Dialect
+	minio         []statement // the statements with MinIO's meaning; nil in the dialect AWS
+	anonymousOnly bool        // minio belongs to a bucket policy that MinIO would accept
 }
 
 // statement is a compiled policy statement.
@@ -106,6 +117,7 @@ type statement struct {
 	anyResource  bool // set in trust policies, which apply to their own role
 	conditions   []condition
 	hasCondition bool // whether there is a Condition element, even an empty one
+	minio        bool // whether the statement has MinIO's meaning
 }
 
 // action is one entry of Action or NotAction.
@@ -196,7 +208,7 @@ func DenyAll(k Kind, name string) *Policy {
 	if k == Bucket || k == Trust {
 		s.principals = &principals{everyone: true, entries: []principal{{name: "*"}}}
 	}
-	return &Policy{kind: k, name: name, version: version2012, statements: []statement{s}}
+	return &Policy{kind: k, name: name, dialect: AWS, version: version2012, statements: []statement{s}}
 }
 
 const (
@@ -213,7 +225,7 @@ func (s *statement) match(e *env) matchGrade {
 			return gradeNone
 		}
 	}
-	if s.matchesAction(e.action) == s.notAction || !s.matchesResource(e) && !s.deniesAdminAction(e.action) {
+	if s.minio && !s.coversInMinIO(e) || !s.minio && !s.coversOnAWS(e) {
 		return gradeNone
 	}
 	if e.ignoreWildcards && s.allow && !s.namesAction(e.action) {
@@ -227,9 +239,14 @@ func (s *statement) match(e *env) matchGrade {
 	return g
 }
 
+// coversOnAWS reports whether the statement's action and resource elements apply to the request.
+func (s *statement) coversOnAWS(e *env) bool {
+	return s.matchesAction(e.action) != s.notAction && (s.matchesResource(e) || s.deniesAdminAction(e.action))
+}
+
 // isConditionMet reports whether the request meets c, which is a condition of the statement.
 func (s *statement) isConditionMet(c *condition, e *env) bool {
-	if e.readsUnknownAddress(c.reads) {
+	if e.readsUnknown(c.reads) {
 		return !s.allow
 	}
 	if v := e.Principal.Caveats; v.affects(c) {
@@ -259,8 +276,13 @@ func (s *statement) matchesResource(e *env) bool {
 	defer e.hideUnsafeVariables(false)
 	unresolved := false
 	for i := range s.resources {
-		match, resolved := s.resources[i].matches(e)
-		if e.readsUnknownAddress(s.resources[i].reads) {
+		var match, resolved bool
+		if s.minio {
+			match, resolved = s.resources[i].matchesInMinIO(e, s.principals != nil)
+		} else {
+			match, resolved = s.resources[i].matches(e)
+		}
+		if e.readsUnknown(s.resources[i].reads) {
 			match = s.allow == s.notResource // fail closed: a Deny statement applies, and an Allow statement does not
 		}
 		if match {

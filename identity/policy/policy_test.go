@@ -35,7 +35,7 @@ func TestDocumentSizeLimits(t *testing.T) {
 		{strings.Repeat(" ", 1<<20) + "{}", bucket, "MalformedPolicy: Normalized policy document exceeds the maximum allowed size of 20480 bytes"},
 		{`{"Statement":{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::` + strings.Repeat("a", MaxManaged) + `"}}`, Rules{}, "LimitExceeded: Cannot exceed quota for PolicySize: 6144"},
 		{`{"Statement":{"Effect":"Allow","Action":"s3:*","Resource":"arn:aws:s3:::` + strings.Repeat("a", MaxSession) + `"}}`, Rules{Kind: Session}, "PackedPolicyTooLarge: Packed size of session policy exceeds the limit of 2048 bytes"},
-		{`{"Statement":[` + strings.Repeat("{},", maxStatements) + `{}]}`, bucket, "MalformedPolicy: Invalid policy syntax."},
+		{`{"Statement":[` + strings.Repeat("{},", MaxStatements) + `{}]}`, bucket, "MalformedPolicy: Invalid policy syntax."},
 		{strings.Repeat(`{"Statement":`, 5000), bucket, "MalformedPolicy: This policy contains invalid Json"},
 		{`{"Statement":` + strings.Repeat("[", 60000), bucket, "MalformedPolicy: This policy contains invalid Json"},
 		{"{\"Id\":\"\xff\"}", bucket, "MalformedPolicy: This policy contains invalid Json"},

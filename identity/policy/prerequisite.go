@@ -38,6 +38,7 @@ func checkPrerequisite(r *Request, p *Policies, allowed Decision) Decision {
 	prerequisite.Action = Prerequisite(r.Action)
 	if r.Prerequisite != nil {
 		prerequisite = *r.Prerequisite
+		prerequisite.secondPass = r.secondPass
 	}
 	denial := evaluateAction(&prerequisite, p)
 	if denial.Allowed() || canReplaceBucketPolicy(r, p) {

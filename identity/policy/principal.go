@@ -102,18 +102,29 @@ func (r Rules) parsePrincipals(n node, negated bool) (*principals, error) {
 	if n.typ != jsonObject {
 		return nil, r.newError(faultPrincipal, quoted(n.text), `Principal must be "*" or an object such as {"AWS": …}`)
 	}
+	ignored := false
 	for _, m := range n.members {
 		names, ok := m.value.texts(jsonString)
 		if !ok {
 			return nil, r.newError(faultPrincipal, quoted(m.name), "Principal, "+truncate(m.name)+": the value must be a string or a list of strings")
 		}
 		for _, name := range names {
+			// In MinIO, a principal other than "*" matches no caller. An ARN with an account ID was
+			// written for this cluster, but one without it may be an ineffective leftover.
+			if r.Dialect == MinIO && !negated && r.withDefaultAccount(name) != name {
+				if r.Strict {
+					return nil, r.newError(faultPrincipal, quoted(m.name)+":"+quoted(name), "Principal "+quoted(name)+
+						" has no effect in MinIO; remove it, or write "+quoted(r.withDefaultAccount(name))+" to refer to that identity")
+				}
+				ignored = true
+				continue
+			}
 			if !s.add(m.name, r.withDefaultAccount(name), r.IDs) {
 				return nil, r.newError(faultPrincipal, quoted(m.name)+":"+quoted(name), principalHint(m.name, name))
 			}
 		}
 	}
-	if len(s.entries) == 0 {
+	if len(s.entries) == 0 && !ignored {
 		return nil, r.newError(faultEmpty, "Principal", "Principal is empty")
 	}
 	return s, nil

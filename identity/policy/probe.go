@@ -2,6 +2,7 @@ package policy
 
 import (
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -11,7 +12,8 @@ import (
 //
 //   - They allow listing the bucket or getting its location.
 //   - They name the bucket and allow access to an object in it. A wildcard that matches all
-//     buckets is not sufficient, because it would reveal every bucket name.
+//     buckets is not sufficient, because it would reveal every bucket name. This does not apply to
+//     MinIO's dialect.
 //
 // The principal, time and condition keys are taken from r.
 //
@@ -20,6 +22,10 @@ import (
 func IsBucketVisible(r *Request, p *Policies, bucket string) bool {
 	own := Policies{Identity: p.Identity, Session: p.Session}
 	q := *r
+	if own.HasMinIOMeaning() { // MinIO tests a listing of the top level
+		q.Keys = map[string][]string{MinIOKeyPrefix + "s3:prefix": {""}, MinIOKeyPrefix + "s3:delimiter": {"/"}}
+		maps.Copy(q.Keys, r.Keys)
+	}
 	allowed := func(key string, actions ...string) bool {
 		q.Resource = Resource{Bucket: bucket, Key: key, BucketOwner: r.Principal.Account}
 		for _, q.Action = range actions {
@@ -33,7 +39,8 @@ func IsBucketVisible(r *Request, p *Policies, bucket string) bool {
 		return true
 	}
 	e := newEnv(r)
-	for candidate := range allowedPatterns(slices.Concat(p.Identity, p.Session)) {
+	isMinIO := func(p *Policy) bool { return p.dialect == MinIO }
+	for candidate := range allowedPatterns(slices.DeleteFunc(slices.Concat(p.Identity, p.Session), isMinIO)) {
 		if !candidate.hasFixedStart() {
 			continue
 		}

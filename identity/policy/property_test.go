@@ -176,3 +176,33 @@ func TestPatternAgreesWithReference(t *testing.T) {
 		}
 	})
 }
+
+// An upgrade gives stored policies the dialect Both. They must stay valid, and must not allow more
+// than either dialect does.
+func TestBothDialectsAllowNoMoreThanEither(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		identity, session, bucket := drawPolicy(t, Identity), drawPolicy(t, Session), drawPolicy(t, Bucket)
+		policies := map[Dialect]*Policies{}
+		hasSession := rapid.Bool().Draw(t, "session")
+		for _, d := range []Dialect{AWS, MinIO, Both} {
+			add := func(k Kind, doc string) *Policy {
+				p, err := Compile([]byte(doc), Rules{Kind: k, Dialect: d, Bucket: "own", MaxSize: MaxBucket})
+				if err != nil {
+					t.Fatalf("%s: %v\n%s", d, err, doc)
+				}
+				return p
+			}
+			policies[d] = &Policies{Identity: []*Policy{add(Identity, identity)}, Bucket: add(Bucket, bucket)}
+			if hasSession {
+				policies[d].Session = []*Policy{add(Session, session)}
+			}
+		}
+		r := drawRequest(t)
+		for _, r.Action = range []string{r.Action, GetObjectVersion, ListBucketVersions, GetObjectAcl} {
+			allows := func(d Dialect) bool { return Evaluate(r, policies[d]).Allowed() }
+			if allows(Both) != (allows(AWS) && allows(MinIO)) {
+				t.Fatalf("%+v: both %v, AWS %v, MinIO %v", r, allows(Both), allows(AWS), allows(MinIO))
+			}
+		}
+	})
+}

@@ -10,6 +10,7 @@ import (
 // Request describes an action to authorize.
 type Request struct {
 	Action    string // an action constant, such as GetObject
+	Operation string // the S3 operation that needs the action, if known, such as "CopyObject"
 	Resource  Resource
 	Principal Principal
 	// Keys maps the request's condition keys to their values. The keys are in lower case, such as
@@ -24,6 +25,8 @@ type Request struct {
 	// Prerequisite is the request for the action's Prerequisite, with the condition keys of that
 	// action. If it is nil, only the action differs from this request.
 	Prerequisite *Request
+
+	secondPass bool // see Evaluate
 }
 
 // isSameAccount reports whether the resource belongs to the principal's account.
@@ -99,6 +102,9 @@ type Principal struct {
 	ID         string // aws:userid: the unique ID for a user, the account ID for a root user, or ROLEID:SESSION
 	// Caveats is nil unless the principal comes from a directory or a token.
 	Caveats *Caveats
+	// Delegated is set for a session, and for an access key whose ID is not its user's name. MinIO
+	// counts both as assumed roles.
+	Delegated bool
 }
 
 // env holds a request and the values derived from it during evaluation.
@@ -110,7 +116,9 @@ type env struct {
 	derivedValue [1]string // backs the slice that lookupKey returns for derived keys
 	// ignoreWildcards restricts Allow statements to the actions that they name.
 	ignoreWildcards bool
-	hiddenVariables []string // see hideUnsafeVariables
+	hiddenVariables []string    // see hideUnsafeVariables
+	unknownAddress  bool        // set by readsUnknown
+	counterpart     counterpart // of the action
 }
 
 func newEnv(r *Request) env {
@@ -125,6 +133,7 @@ func newEnv(r *Request) env {
 	if after, ok := strings.CutPrefix(e.arn, s3Prefix); ok {
 		e.resource = after
 	}
+	e.counterpart = e.findCounterpart()
 	return e
 }
 
@@ -167,11 +176,19 @@ func (e *env) lookupKey(key string) []string {
 	case "aws:resourceaccount", "s3:resourceaccount":
 		v = e.Resource.BucketOwner
 	default:
+		if baseKey(key) != key {
+			return e.lookupMinIOKey(key)
+		}
 		return e.Keys[key]
 	}
 	if v == "" {
 		return nil
 	}
+	return e.derived(v)
+}
+
+// derived returns a slice that holds v, and is valid until the next lookup.
+func (e *env) derived(v string) []string {
 	e.derivedValue[0] = v
 	return e.derivedValue[:]
 }

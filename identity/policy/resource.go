@@ -53,7 +53,7 @@ func (r Rules) parseResource(text string, allowVariables bool) (resource, error)
 		return s, r.resourceError(`Partition "`+part[1]+`" is not valid for resource "`+text+`".`, text)
 	}
 	var err error
-	if s.rest, err = parsePattern(part[5], true, allowVariables); err != nil {
+	if s.rest, err = parsePattern(r.rewriteVariables(part[5]), true, allowVariables); err != nil {
 		return s, r.newError(faultResource, text, "Resource "+quoted(text)+": "+err.Error())
 	}
 	s.reads = variableKeys(s.rest)
@@ -62,7 +62,7 @@ func (r Rules) parseResource(text string, allowVariables bool) (resource, error)
 			return s, r.resourceError("Resource "+text+" can not contain region information.", text)
 		}
 		s.s3 = true
-		if r.Kind == Bucket && !s.canMatchBucket(r.Bucket) {
+		if r.Kind == Bucket && (r.Strict || r.Dialect != MinIO) && !s.canMatchBucket(r.Bucket) {
 			return s, r.newError(faultResource, text, r.resourceHint(text))
 		}
 		return s, nil

@@ -13,14 +13,14 @@ import (
 //
 //	policy bucket|identity|session|trust [OPTION…]
 //	    Add the document that follows, up to an empty line.
-//	    OPTIONs: bucket=NAME (default own), account=ID, strict
+//	    OPTIONs: bucket=NAME (default own), account=ID, strict, minio, both
 //	clear
 //	    Remove all policies. A heading (a line that starts with ==) does the same.
 //	set acl|restrict|gaveup
 //	PRINCIPAL ACTION RESOURCE [KEY=VALUE…] -> allow|deny|none [SID]
 //	    Evaluate a request. deny is an explicit deny, and none an implicit one.
 //	    ACTION defaults to the s3: prefix. Repeat a KEY for several values.
-//	    Write spaces in values as %.
+//	    Write spaces in values as %. The KEY operation sets the S3 operation.
 //	refuse KIND [OPTION…] CODE MESSAGE
 //	accept KIND [OPTION…]
 //	    Compile the document that follows, up to an empty line.
@@ -172,6 +172,8 @@ func parseRules(word []string) (Rules, []string) {
 			r.Bucket = b
 		} else if a, ok := strings.CutPrefix(word[0], "account="); ok {
 			r.Account = a
+		} else if d := Dialect(word[0]); d == MinIO || d == Both {
+			r.Dialect = d
 		} else if word[0] == "strict" {
 			r.Strict = true
 		} else {
@@ -242,13 +244,14 @@ func (t *tableRunner) checkRequest(line string) {
 		k = strings.ToLower(k)
 		r.Keys[k] = append(r.Keys[k], strings.ReplaceAll(v, "%", " "))
 	}
+	r.Operation = strings.Join(r.Keys["operation"], "")
 	t.cases++
 	d := Evaluate(&r, &t.policies)
 	names := map[Effect]string{Allow: "allow", ExplicitDeny: "deny", ImplicitDeny: "none"}
 	if names[d.Effect] != wanted[0] || len(wanted) > 1 && d.Sid != wanted[1] {
 		t.fail("%s\n got %s %q by %s", line, names[d.Effect], d.Sid, d.By)
 	}
-	if slow := referenceEvaluate(&r, &t.raw); slow != d.Effect {
+	if slow := referenceEvaluate(&r, &t.raw); slow != d.Effect && !t.policies.HasMinIOMeaning() {
 		t.fail("%s\n the reference says %s", line, slow)
 	}
 }

@@ -10,7 +10,7 @@ import (
 func (r Rules) validateAction(a action) error {
 	switch {
 	case r.Kind == Bucket:
-		if !matchesS3Action(a) {
+		if !matchesS3Action(a) && (r.Dialect != MinIO || !isMinIOAction(a.text)) {
 			return r.newError(faultAction, a.text, "S3 has no action "+quoted(a.text)+"; use an action such as s3:GetObject, s3:Get* or s3:*")
 		}
 		return nil
@@ -68,12 +68,12 @@ func (r Rules) validateApplicability(s *statement) error {
 				keys |= k.keys
 			}
 		}
-		if !applies {
+		if !applies && (needs != onAccount || r.Dialect != MinIO) {
 			return r.newError(faultActionApplies, a.text, r.resourceLevelHint(a.text, needs))
 		}
 	}
 	for i := range s.conditions {
-		if group, ok := conditionKeyGroup(s.conditions[i].key); ok && group&(keys|keysAll) == 0 {
+		if group, ok := conditionKeyGroup(s.conditions[i].key); ok && !s.conditions[i].minio && group&(keys|keysAll) == 0 {
 			return r.newError(faultKeyApplies, s.conditions[i].keyText, "Condition: no action in the statement supports the key "+quoted(s.conditions[i].keyText)+"; move it to a separate statement")
 		}
 	}

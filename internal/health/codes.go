@@ -19,6 +19,7 @@ const (
 	LDAPFailing         Code = "ldap-failing"
 	CredentialsDiffer   Code = "credentials-differ"
 	PasswordWeak        Code = "password-weak"
+	ProxyUntrusted      Code = "proxy-untrusted"
 	VersionsDiffer      Code = "versions-differ"
 	UpgradePausesWrites Code = "upgrade-pauses-writes"
 )

@@ -15,4 +15,10 @@ class Accepted(NamedTuple):
 EXCEPTIONS = [
     Accepted("key/aws:SourceIp,.*", "import-.*", r"proxy\.(for|real-ip|forwarded)",
              "Outside MinIO mode, aws:SourceIp is the peer's address unless --trusted-proxy lists the peer."),
+    Accepted(".*", "(import-)?bucket:anonymous", r"write\.form",
+             "MinIO has no anonymous form uploads. They need the same permission as a PUT."),
+    Accepted("key/s3:versionid,.*", ".*", r"delete\.multi-(null|version)",
+             "MinIO ignores the version of a DeleteObjects entry, but allows the same delete as a single request."),
+    Accepted("(variable|noversion)/.*", ".*", r"home\.literal",
+             "MinIO takes ${*} and a variable without a value as literal text, which matters only for keys with that text."),
 ]

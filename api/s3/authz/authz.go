@@ -71,6 +71,8 @@ type Resolver interface {
 	AccountID(canonical string) string
 	// ConditionKey returns the values of a lower-case condition key, or nil if it has none.
 	ConditionKey(key string, input ConditionInput) []string
+	// OnAddressTested is called if a policy for the request uses aws:SourceIp.
+	OnAddressTested()
 	// Time returns the time for date conditions. It must be the same throughout a request.
 	Time() time.Time
 	// ComparesContent reports whether the request is a delete that is conditional on the object's

@@ -56,6 +56,7 @@ func (f *fakeResolver) ObjectACL(string, *object.Info) *acl.List { return f.obje
 func (f *fakeResolver) AccountID(id string) string               { return strings.TrimPrefix(id, "id-") }
 func (f *fakeResolver) Time() time.Time                          { return time.Time{} }
 func (f *fakeResolver) ComparesContent() bool                    { return true }
+func (f *fakeResolver) OnAddressTested()                         {}
 func (f *fakeResolver) GrantsToOthers() bool                     { return true }
 
 func newResolver() *fakeResolver {

@@ -230,12 +230,15 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	if b != nil {
 		p.Bucket, p.RestrictPublicBuckets, p.RootAccessRemoved = b.Policy, b.Block.RestrictPublicBuckets, b.BindsRoot
 	}
-	req := policy.Request{Action: action, Resource: res, Principal: e.Principal.Principal, Time: e.Resolver.Time(), Cache: e.Cache}
+	req := policy.Request{Action: action, Operation: e.Operation, Resource: res, Principal: e.Principal.Principal, Time: e.Resolver.Time(), Cache: e.Cache}
 	req.Keys = collectConditionKeys(e.Resolver, action, &p, input)
 	if policy.Prerequisite(action) != "" {
 		req.Prerequisite = e.prerequisiteRequest(req, &p, b, input)
 	}
 	d := policy.Evaluate(&req, &p)
+	if _, tested := req.Keys["aws:sourceip"]; tested {
+		e.Resolver.OnAddressTested()
+	}
 	if e.Observe != nil {
 		e.Observe(req, p, d)
 	}
@@ -246,7 +249,7 @@ func (e *evaluation) evaluatePolicies(ctx context.Context, action string, res po
 	e.logger.LogAttrs(ctx, slog.LevelDebug, "denied", slog.String("action", action), slog.String("resource", res.String()),
 		slog.String("principal", e.Principal.ARN), slog.String("effect", d.Effect.String()), slog.String("by", d.By), slog.String("sid", d.Sid))
 	if e.Principal.Type == policy.Anonymous || e.Principal.Account.ID != res.BucketOwner {
-		return WithMissingAction(accessDeniedError(), action)
+		return WithMissingAction(kind.New(kind.AccessDenied, "Access Denied%s", d.AddressHint()), action)
 	}
 	return WithMissingAction(kind.New(kind.AccessDenied, "User: %s is not authorized to perform: %s on resource: %q %s", e.Principal.ARN, action, res.String(), d.Reason(action)), action)
 }
@@ -274,7 +277,8 @@ func (e *evaluation) policiesUseObject(b *Bucket, action string, input Condition
 	needsVersion := action == policy.UpdateObjectEncryption && input.Version == ""
 	usesObject := func(p *policy.Policy) bool {
 		return p != nil && slices.ContainsFunc(p.ConditionKeys(), func(k string) bool {
-			return strings.HasPrefix(k, ExistingTagPrefix) || needsVersion && k == "s3:versionid"
+			return strings.HasPrefix(k, ExistingTagPrefix) || strings.HasPrefix(k, policy.MinIOKeyPrefix+"s3:requestobjecttag") ||
+				needsVersion && k == "s3:versionid"
 		})
 	}
 	return usesObject(b.Policy) || slices.ContainsFunc(e.Principal.Policies, usesObject) || slices.ContainsFunc(e.Principal.Session, usesObject)
@@ -289,7 +293,7 @@ func collectConditionKeys(r Resolver, action string, p *policy.Policies, input C
 			if _, done := keys[key]; done || strings.HasPrefix(key, "s3:") && !policy.SupportsConditionKey(action, key) {
 				continue
 			}
-			if v := r.ConditionKey(key, input); len(v) > 0 {
+			if v := r.ConditionKey(key, input); v != nil {
 				if keys == nil {
 					keys = map[string][]string{}
 				}

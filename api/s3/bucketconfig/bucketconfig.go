@@ -15,6 +15,8 @@ import (
 	"holdfast/api/s3/authz"
 	"holdfast/bucket/acl"
 	"holdfast/identity/access"
+	"holdfast/identity/miniopolicy"
+	"holdfast/internal/release"
 	"holdfast/object"
 	"holdfast/proto/metapb"
 	"holdfast/seal/kms"
@@ -41,6 +43,8 @@ type Config struct {
 	Replicas         Replicas
 	Region           string
 	AnyRegion        bool
+	MinIOMode        miniopolicy.Mode
+	Level            func() release.Level // nil means the highest level
 	IgnoreACLs       bool
 	DefaultOwnership acl.Ownership
 	KMSNames         kms.Names

@@ -6,12 +6,15 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"strings"
 
 	"holdfast/api/s3/params"
 	"holdfast/api/s3/s3err"
 	"holdfast/api/s3/s3xml"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/internal/xmlio"
 	"holdfast/object"
 )
@@ -24,12 +27,13 @@ const headerConfirmSelf = "X-Amz-Confirm-Remove-Self-Bucket-Access"
 // If the document is missing, the policy identifies users and roles by ARN.
 const SettingPolicyIDs = "policy-ids"
 
-// policyIDs maps the ARNs of a policy's principals to their unique IDs.
+// policyIDs maps the ARNs of a policy's principals to their unique IDs, and records its dialect.
 type policyIDs struct {
 	// PolicyDigest is the SHA-256 of the policy. It detects stale IDs, because older releases
 	// replace the policy without updating them.
 	PolicyDigest string            `json:"of"`
 	IDs          map[string]string `json:"ids"`
+	Dialect      policy.Dialect    `json:"dialect,omitempty"` // releases before 0.6.0 ignore it
 }
 
 func sha256Hex(doc []byte) string {
@@ -38,24 +42,22 @@ func sha256Hex(doc []byte) string {
 }
 
 // bucketPolicyRules returns the rules for compiling a bucket policy. Principals that specify no
-// account are assumed to belong to the owner's account. Callers set strict when they compile a new
-// policy.
-func bucketPolicyRules(bucket, account string, strict bool) policy.Rules {
-	return policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: account, Strict: strict}
+// account are assumed to belong to the owner's account.
+func bucketPolicyRules(bucket, account string) policy.Rules {
+	return policy.Rules{Kind: policy.Bucket, Name: bucket, Bucket: bucket, Account: account}
 }
 
-// storedPrincipalIDs returns the principal IDs stored with the bucket's policy. It returns nil if
-// there are none, or if they were stored for a different policy.
-func storedPrincipalIDs(b *object.BucketInfo) (map[string]string, error) {
+// storedPolicyIDs returns the record that was stored with the bucket's policy. It returns a zero
+// record if there is none, or if it was stored for a different policy.
+func storedPolicyIDs(b *object.BucketInfo) (p policyIDs, err error) {
 	doc := b.Documents[SettingPolicyIDs]
 	if len(doc) == 0 {
-		return nil, nil
+		return p, nil
 	}
-	var p policyIDs
 	if err := json.Unmarshal(doc, &p); err != nil || p.PolicyDigest != sha256Hex(b.Documents[SettingPolicy]) {
-		return nil, err
+		return policyIDs{}, err
 	}
-	return p.IDs, nil
+	return p, nil
 }
 
 // maxVerbatimPolicy is the maximum size in bytes of a policy that is stored with its white space
@@ -83,8 +85,12 @@ func (s *Service) getPolicy(ctx context.Context, r *Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules := bucketPolicyRules(b.Name, s.AccountID(b.Owner), false)
-	if rules.IDs, err = storedPrincipalIDs(b); err != nil || len(rules.IDs) == 0 {
+	if dialect := s.Rules(b).Policy.Dialect(); dialect != policy.AWS {
+		r.ResponseHeader.Set(policy.DialectHeader, string(dialect))
+	}
+	rules := bucketPolicyRules(b.Name, s.AccountID(b.Owner))
+	stored, err := storedPolicyIDs(b)
+	if rules.IDs = stored.IDs; err != nil || len(rules.IDs) == 0 {
 		return doc, nil
 	}
 	shown := policy.WithCurrentNames(string(doc), rules, func(id string) (string, bool) {
@@ -104,7 +110,14 @@ func (s *Service) onPutPolicy(ctx context.Context, r *Request, _ xmlio.Writable,
 	if err != nil {
 		return toMalformedPolicyError(err)
 	}
-	p, err := policy.Compile(text, bucketPolicyRules(r.Bucket.Name, s.AccountID(r.Bucket.Owner), true))
+	rules := bucketPolicyRules(r.Bucket.Name, s.AccountID(r.Bucket.Owner))
+	if rules.Dialect, err = s.newPolicyDialect(r); err != nil {
+		return err
+	}
+	if rules.Dialect == policy.MinIO {
+		text = []byte(miniopolicy.Translate(text, miniopolicy.BucketPolicy).Text)
+	}
+	p, err := miniopolicy.CompileBucketPolicy(text, rules)
 	if err != nil {
 		return toMalformedPolicyError(err)
 	}
@@ -122,7 +135,28 @@ func (s *Service) onPutPolicy(ctx context.Context, r *Request, _ xmlio.Writable,
 	if params.IsTrue(r.Header, headerConfirmSelf) && r.Principal.IsRoot() {
 		change.Documents[settingPolicyBindsRoot] = []byte("true")
 	}
+	if p.IsAnonymousOnly() && p.HasDeny() {
+		s.cfg.Logger.Warn("as in MinIO, the Deny statements of this bucket policy apply only to anonymous requests; restrict users with their own policies",
+			"bucket", r.Bucket.Name)
+	}
 	return nil
+}
+
+// newPolicyDialect returns the dialect of the policy in a PutBucketPolicy request.
+func (s *Service) newPolicyDialect(r *Request) (policy.Dialect, error) {
+	given := policy.Dialect(strings.ToLower(r.Header.Get(policy.DialectHeader)))
+	previous := s.Rules(r.Bucket).Policy
+	switch {
+	case (given == policy.MinIO || given == policy.Both) && s.cfg.Level != nil && s.cfg.Level() < release.PolicyDialects:
+		return "", s3err.BadRequest(`Older nodes would ignore the policy's dialect. Upgrade all nodes, and run "holdfast admin upgrade finish".`)
+	case given != "":
+		return given, nil
+	case params.IsTrue(r.Header, headerConfirmSelf): // the author expects the policy to restrict root
+		return s.cfg.MinIOMode.Dialect(miniopolicy.FromIAM), nil
+	case previous != nil && previous.Dialect() != policy.AWS:
+		return s.cfg.MinIOMode.Dialect(miniopolicy.FromMinIOAPI), nil
+	}
+	return s.cfg.MinIOMode.Dialect(miniopolicy.FromS3), nil
 }
 
 // resolvePrincipalIDs looks up the principals of a new policy and returns their IDs as a
@@ -142,10 +176,7 @@ func (s *Service) resolvePrincipalIDs(ctx context.Context, p *policy.Policy, tex
 			ids[who.Name] = id
 		}
 	}
-	if len(ids) == 0 {
-		return nil, nil
-	}
-	return json.Marshal(policyIDs{sha256Hex(text), ids})
+	return json.Marshal(policyIDs{sha256Hex(text), ids, p.Dialect()})
 }
 
 // getPolicyStatus reports whether the bucket's policy or ACL makes it public. As on AWS, a

@@ -13,6 +13,7 @@ import (
 	"holdfast/bucket/logging"
 	"holdfast/bucket/notification"
 	"holdfast/bucket/replication"
+	"holdfast/identity/miniopolicy"
 	"holdfast/identity/policy"
 	"holdfast/object"
 	"holdfast/proto/metapb"
@@ -92,9 +93,11 @@ func (s *Service) compileRules(b *object.BucketInfo, account string) *Rules {
 	}
 	var err error
 	if doc := b.Documents[SettingPolicy]; len(doc) > 0 {
-		how := bucketPolicyRules(b.Name, account, false)
-		if how.IDs, err = storedPrincipalIDs(b); err == nil {
-			r.Policy, err = policy.Compile(doc, how)
+		how := bucketPolicyRules(b.Name, account)
+		var stored policyIDs
+		if stored, err = storedPolicyIDs(b); err == nil {
+			how.IDs = stored.IDs
+			r.Policy, err = s.cfg.MinIOMode.Compile(miniopolicy.Stored{Document: string(doc), Dialect: stored.Dialect, Origin: miniopolicy.FromS3}, how)
 		}
 		if err != nil {
 			unreadable(SettingPolicy, err)
