@@ -88,8 +88,9 @@ race:
 	TEST_LIMITS= go test -race -short -tags integration -parallel 4 -timeout 30m $(RACE)
 	TEST_LIMITS= go test -race -short -tags integration -parallel 4 -run '$(RACE_SERVER_TESTS)' $(RACE_SERVERS)
 
+# Runs no more tests in parallel than there are cores, because whole servers would time out.
 race-all:
-	TEST_LIMITS= go test -race -tags integration -p 1 -parallel 4 -timeout 3h ./... $(SCRIPTS)
+	TEST_LIMITS= go test -race -tags integration -p 1 -timeout 3h ./... $(SCRIPTS)
 
 # Sends events to a real RabbitMQ.
 rabbitmq:
