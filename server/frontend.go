@@ -27,9 +27,10 @@ import (
 // response. Instead, package api/s3 closes a connection that transfers no data for a minute.
 const (
 	readHeaderTimeout = 10 * time.Second
-	// writeTimeout is the time allowed for writing each response. Package api/s3 extends the
-	// deadline while a body is being transferred.
-	writeTimeout   = time.Minute
+	// writeTimeout is the time allowed for handling a request and writing its response. It must
+	// outlast an admin call, so that a call that times out can still report its error. Package
+	// api/s3 extends the deadline while a body is being transferred.
+	writeTimeout   = admin.CallTimeout + time.Minute
 	idleTimeout    = 2 * time.Minute
 	maxHeaderBytes = 32 << 10 // S3 allows 8 KiB of headers and a 1 KiB key; the rest is for proxies
 	// bodyTimeout is the time allowed for receiving a request body in all APIs except S3. The

@@ -38,9 +38,9 @@ const (
 	// maxQuery is the maximum length of the query string in bytes. It is large enough for a
 	// directory path and a name.
 	maxQuery = 8 << 10
-	// callTimeout limits the duration of a request. The slowest operation is adding a drive,
+	// CallTimeout limits the duration of a request. The slowest operation is adding a drive,
 	// because it formats the drive and opens a database.
-	callTimeout = time.Minute
+	CallTimeout = time.Minute
 )
 
 // Operator executes the cluster operations. It is implemented by *operations.Operator. The embedded

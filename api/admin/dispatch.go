@@ -40,7 +40,7 @@ func (c *call) serve(path string) {
 		writeError(w, http.StatusServiceUnavailable, "ServiceUnavailable", "Changes are rejected because the audit log cannot be written. Free disk space for the audit log and retry the command.")
 		return
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), CallTimeout)
 	defer cancel()
 	e := auditing.EntryFromContext(ctx)
 	e.Changes, e.Request = c.route.mutates(), loggableParams(query)

@@ -46,8 +46,8 @@ const (
 	// long a request waits for memory to become available.
 	bodyMemory        = 8 << 20
 	bodyMemoryTimeout = 10 * time.Second
-	// callTimeout limits the duration of a call, including the wait for key derivation.
-	callTimeout = time.Minute
+	// CallTimeout limits the duration of a call, including the wait for key derivation.
+	CallTimeout = time.Minute
 	// maxScans limits the concurrent streaming calls, each of which can scan a whole bucket.
 	maxScans = 4
 )
@@ -242,7 +242,7 @@ func newAPIError(status int, code, format string, args ...any) error {
 
 // ServeHTTP authenticates the request and then dispatches it.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), callTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), CallTimeout)
 	defer cancel()
 	response, status, err := s.serve(ctx, w, r)
 	if err == nil && status == 0 { // the response was already streamed
