@@ -18,12 +18,17 @@ func TestBroadcastIsRetriedUntilDelivered(t *testing.T) {
 		view := &cluster.View{Nodes: []cluster.NodeView{{PeerAddress: "a"}}}
 		b := &Broadcaster{cfg: Config{View: func() *cluster.View { return view }}, done: make(chan struct{})}
 		var last []id.Data
-		calls, refuse := 0, errors.New("no answer")
-		b.changes = retryQueue{broadcaster: b, call: func(_ context.Context, data []id.Data) error { calls++; last = data; return refuse }}
+		calls, start := 0, time.Now()
+		b.changes = retryQueue{broadcaster: b, call: func(_ context.Context, data []id.Data) error {
+			calls++
+			last = data
+			if time.Since(start) < 2*time.Minute {
+				return errors.New("no answer")
+			}
+			return nil // calls succeed, but the node is not marked alive yet
+		}}
 		b.QueueDataChanged(id.Data{1})
-		time.Sleep(2 * time.Minute)
-		refuse = nil // calls succeed, but the node is not marked alive yet
-		time.Sleep(2 * time.Minute)
+		time.Sleep(4 * time.Minute)
 		if synctest.Wait(); calls < 20 || !b.changes.running {
 			t.Errorf("in 4 minutes there were %d attempts to reach a node that is away", calls)
 		}
