@@ -58,6 +58,7 @@ func (f *dialectFixture) wantPrivate(rootStatus int) {
 	f.want(403, "anonymous GET /site/private?versionId=null", "")
 	f.want(403, "anonymous DELETE /site/private?versionId=null", "")
 	f.want(rootStatus, "root GET /site/private", "")
+	f.want(rootStatus, "root GET /site/private?versionId=null", "")
 }
 
 func TestBucketPolicyInMinIOMode(t *testing.T) {
@@ -68,8 +69,11 @@ func TestBucketPolicyInMinIOMode(t *testing.T) {
 	}
 	f.wantPrivate(403) // as stored by 0.5.0
 	f.want(204, "root PUT /site?policy", publicExceptPrivate)
+	f.wantPrivate(403) // saving it again lifts no Deny
+	f.want(204, "root DELETE /site?policy", "")
+	f.want(204, "root PUT /site?policy", publicExceptPrivate)
 	f.wantPrivate(200)
-	f.want(204, "root PUT /site?policy "+policy.DialectHeader+" both", publicExceptPrivate)
+	f.want(204, "root PUT /site?policy "+policy.DialectHeader+" "+policy.UnknownDialect, publicExceptPrivate)
 	f.wantPrivate(403)
 	f.want(400, "root PUT /site?policy "+policy.DialectHeader+" other", publicExceptPrivate)
 }

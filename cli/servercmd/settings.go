@@ -52,7 +52,7 @@ const configFlag = "config"
 func (s *settings) bind(f *pflag.FlagSet) {
 	cmdline.PathVar(f, &s.configFile, configFlag, "", "YAML `file` with settings that have the same names as the flags; flags and environment variables override it")
 	f.StringVar(&s.scheme, "scheme", "", "data and parity shards per object in a new cluster, for example 4+2; to change them later, run \"holdfast admin scheme set\" (default: depends on the number of drives)")
-	f.StringArrayVar(&s.trustedProxies, "trusted-proxy", nil, "`network` (CIDR) or address of a reverse proxy whose X-Forwarded-Proto header is trusted; repeatable")
+	f.StringArrayVar(&s.trustedProxies, "trusted-proxy", nil, "`network` (CIDR) or address of a reverse proxy whose X-Forwarded-For and X-Forwarded-Proto headers are trusted; repeatable")
 	cmdline.BoolVar(f, &s.base.SecretsOverHTTP, "secrets-over-http", false, "allow responses with new secret keys (IAM, STS, accounts) over plain HTTP; always allowed for local clients")
 	f.StringArrayVar(&s.domains, "domain", nil, "base `domain` for virtual-host-style requests, BUCKET.DOMAIN; repeatable")
 	cmdline.BoolVar(f, &s.base.PostSignatureV2, "post-signature-v2", false, "accept browser upload forms signed with Signature Version 2 (HMAC-SHA1)")

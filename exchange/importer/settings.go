@@ -55,7 +55,7 @@ type convertedSetting struct {
 	absent  bool           // the source confirmed that the setting is not set
 	lost    []string       // parts that cannot be imported, with reasons
 	notes   []string       // parts that were rewritten
-	dialect policy.Dialect // of a bucket policy
+	dialect policy.Dialect // of a bucket policy, if the source has one
 }
 
 // withParser returns a copy of s that uses parse to normalize documents. If s.validate is nil, the

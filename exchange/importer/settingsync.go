@@ -129,7 +129,7 @@ func (r *jobRunner) removeSetting(ctx context.Context, state *BucketState, s *se
 // settingMatches reports whether the local bucket's setting is equivalent to the given document.
 func (r *jobRunner) settingMatches(ctx context.Context, bucket string, s *setting, f *convertedSetting) bool {
 	here, header, err := r.from.ownerClient.GetSetting(ctx, bucket, s.name)
-	if err != nil || s.name == "policy" && policyDialect(header) != f.dialect {
+	if err != nil || !f.acceptsDialect(policyDialect(header)) {
 		return false
 	}
 	if s.normalize == nil {

@@ -162,8 +162,8 @@ func TestMinIOPoliciesKeepTheirPermissions(t *testing.T) {
 	files := sampleExport()
 	files["policies.json"] = `{"readonly":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetBucketLocation","s3:GetObject"],"Resource":["arn:aws:s3:::*"]}]},
 		"all":{"ID":"Policy1771234567890","Version":"2012-10-17","Statement":[` +
-			`{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*","Condition":{"NotIpAddress":{"aws:SourceIp":"10.0.0.0/8"}}},` +
-			`{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]}]},
+		`{"Effect":"Deny","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::photos/*","Condition":{"NotIpAddress":{"aws:SourceIp":"10.0.0.0/8"}}},` +
+		`{"Effect":"Allow","Action":["s3:*"],"Resource":["arn:aws:s3:::photos/*"]}]},
 		"read":{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::photos/*"]}]}}`
 	files["user_mappings.json"] = `{"ann":{"version":1,"policy":"all"},"carl":{"version":1,"policy":"readonly"}}`
 	files["users.json"] = `{"ann":{"secretKey":"secret-of-ann","status":"enabled"},"carl":{"secretKey":"secret-of-carl","status":"enabled"}}`

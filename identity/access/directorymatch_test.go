@@ -353,6 +353,14 @@ func TestDirectoryMembershipThatIsUnconfirmedOnlyDenies(t *testing.T) {
 	}
 }
 
+func TestDirectoryGroupWithHiddenMembersKeepsItsDeny(t *testing.T) {
+	f, team := newMoveFixture(t, true)
+	key, _ := f.credentials()
+	f.Set(team, "description", "private")
+	f.wait(2 * time.Minute)
+	f.wantKey(key, "own staff")
+}
+
 func TestDirectoryTruncationCannotHideNewDeny(t *testing.T) {
 	f, _ := newMoveFixture(t, true)
 	for i := range ldaptest.SizeLimit {

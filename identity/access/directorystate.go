@@ -76,7 +76,8 @@ func (s *snapshot) lostGroups(old, state *ldap.User) (lost []ldap.Ref) {
 }
 
 // confirmDepartures returns the lost groups that a user has certainly left: the lookup account can
-// still find them, and they list the user under no former name. An error confirms nothing.
+// still find them and search their members, and they list the user under no former name. An error
+// confirms nothing.
 func (s *Store) confirmDepartures(ctx context.Context, snap *snapshot, u *ldap.User) (left []ldap.Ref) {
 	lost := slices.DeleteFunc(slices.Clone(u.Unconfirmed), func(ref ldap.Ref) bool {
 		g := snap.ownRecord(Group, newEntryKey(ref))
@@ -101,7 +102,14 @@ func (s *Store) confirmDepartures(ctx context.Context, snap *snapshot, u *ldap.U
 	}
 	results, _ := s.cfg.Directory.LookUpGroups(ctx, lost...) // the results are valid up to the failure
 	for i, r := range results {
-		if r.User != nil && !ldap.Conflict(r.User.UUID, lost[i].UUID) && !slices.Contains(stale, r.User.DN) {
+		if r.User == nil || ldap.Conflict(r.User.UUID, lost[i].UUID) || slices.Contains(stale, r.User.DN) {
+			continue
+		}
+		shown, err := s.cfg.Directory.ShowsMembers(ctx, r.User.DN, u)
+		if err != nil {
+			break
+		}
+		if shown {
 			left = append(left, lost[i])
 		}
 	}

@@ -47,6 +47,22 @@ func (d *Directory) LookUpMember(ctx context.Context, member Alias) (u *User, er
 	return u, err
 }
 
+// ShowsMembers reports whether the lookup account can search the members of a group that does not
+// list the given user. A filter on a hidden attribute is undefined, and so is its negation (RFC 4511).
+func (d *Directory) ShowsMembers(ctx context.Context, group string, absent *User) (shown bool, err error) {
+	err = d.withConn(ctx, func(c *conn) error {
+		hasAny := strings.NewReplacer("%s", "*", "%d", "*").Replace(c.cfg.GroupFilter)
+		hasUser := expandFilter(c.cfg.GroupFilter, cmp.Or(cmp.Or(absent.Names...), absent.DN), absent.DN)
+		entries, err := c.search(group, goldap.ScopeBaseObject, "(!"+hasUser+")", 1)
+		if len(entries) == 0 { // the filter may also name an attribute that the schema lacks
+			entries, err = c.search(group, goldap.ScopeBaseObject, hasAny, 1)
+		}
+		shown = len(entries) > 0
+		return err
+	})
+	return shown, err
+}
+
 // findGroups sets the groups of u. It returns an error only if the server is unusable, and otherwise
 // records in u what it could not confirm.
 func (c *conn) findGroups(u *User, name, dn string) error {

@@ -17,7 +17,6 @@ const (
 	// FromS3 is PutBucketPolicy.
 	FromS3
 	// FromMinIOAPI is an interface that AWS lacks: MinIO's admin API, and sessions without a role.
-	// It includes the replacement of a bucket policy that had MinIO's meaning.
 	FromMinIOAPI
 )
 
@@ -28,6 +27,16 @@ func (m Mode) Dialect(origin Origin) policy.Dialect {
 		return policy.MinIO
 	}
 	return m.unrecordedDialect(origin)
+}
+
+// BucketDialect returns the dialect of a bucket policy that replaces previous, which may be nil.
+// Clients edit a policy by replacing it, so the dialect must not lift any of its restrictions.
+func (m Mode) BucketDialect(previous *policy.Policy) policy.Dialect {
+	dialect := m.Dialect(FromS3)
+	if previous != nil && previous.Dialect() != dialect && (dialect == policy.AWS || previous.HasDeny()) {
+		return policy.Both
+	}
+	return dialect
 }
 
 // unrecordedDialect returns the dialect of a policy that was stored without one. Releases up to

@@ -148,11 +148,8 @@ func (r Rules) parseConditions(n node, allowVariables bool) ([]condition, error)
 				return nil, r.newError(faultJSON, k.name, "Condition, "+m.name+": the key "+quoted(k.name)+" appears twice; condition keys are case-insensitive")
 			}
 			seen[c.key] = true
-			if r.Dialect == MinIO {
-				c.useMinIOKey(k.value)
-			}
-			if !c.minio && !r.isValidConditionKey(c.key) {
-				return nil, r.newError(faultKey, k.name, "Condition, "+m.name+": "+r.conditionKeyHint(k.name))
+			if err := r.parseKey(&c, k.value); err != nil {
+				return nil, err
 			}
 			if err := r.parseValues(&c, k.value, allowVariables); err != nil {
 				return nil, err
@@ -161,6 +158,20 @@ func (r Rules) parseConditions(n node, allowVariables bool) ([]condition, error)
 		}
 	}
 	return all, nil
+}
+
+// parseKey validates the key of a condition, and gives it the meaning of the dialect.
+func (r Rules) parseKey(c *condition, values node) error {
+	if r.Dialect == MinIO {
+		if r.Strict && isMisspelledKey(c.key) {
+			return r.newError(faultSyntax, "", "Condition, "+c.operatorText+": the key "+quoted(c.keyText)+" is unknown; check its spelling")
+		}
+		c.useMinIOKey(values)
+	}
+	if !c.minio && !r.isValidConditionKey(c.key) {
+		return r.newError(faultKey, c.keyText, "Condition, "+c.operatorText+": "+r.conditionKeyHint(c.keyText))
+	}
+	return nil
 }
 
 func parseOperator(name string) (c condition, ok bool) {
@@ -182,7 +193,11 @@ func (r Rules) parseValues(c *condition, n node, allowVariables bool) error {
 	}
 	c.values = make([]conditionValue, 0, len(texts))
 	for _, text := range texts {
-		v, ok := c.parseValue(r.rewriteVariables(text), allowVariables)
+		rewritten, err := r.rewriteVariables(text)
+		if err != nil {
+			return err
+		}
+		v, ok := c.parseValue(rewritten, allowVariables)
 		v.text = text
 		if !ok && c.class == classAddress {
 			return r.newError(faultAddress, text, "Condition, "+c.operatorText+", "+truncate(c.keyText)+": "+quoted(text)+" is not a valid "+c.class.describe())

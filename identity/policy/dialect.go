@@ -23,6 +23,10 @@ const (
 // reports it in a GetBucketPolicy response.
 const DialectHeader = "X-Holdfast-Policy-Dialect"
 
+// UnknownDialect is the value of DialectHeader for a policy from a server that reports no dialect.
+// The policy then keeps all restrictions that it has on AWS.
+const UnknownDialect = "unknown"
+
 // compileBoth compiles a document in the dialect Both.
 func compileBoth(doc []byte, rules Rules) (*Policy, error) {
 	p, err := compileMeaning(doc, rules)
@@ -32,7 +36,7 @@ func compileBoth(doc []byte, rules Rules) (*Policy, error) {
 	if rules.MinIODocument != nil {
 		doc = rules.MinIODocument
 	}
-	rules.Dialect, rules.Strict = MinIO, false
+	rules.Dialect, rules.Strict, rules.allVariables = MinIO, false, rules.MinIODocument == nil
 	other, err := compileMeaning(doc, rules)
 	if err != nil {
 		return nil, err
@@ -62,10 +66,14 @@ func (p *Policy) statementsOfPass(second bool) []statement {
 	return p.statements
 }
 
-// ignoresCaller reports whether p is a bucket policy that does not apply to the caller in the
-// current pass.
-func (p *Policy) ignoresCaller(e *env) bool {
-	return p.anonymousOnly && e.Principal.Type != Anonymous && (e.secondPass || p.dialect == MinIO)
+// ignoresCaller reports whether s, a statement of p, does not apply because MinIO ignores bucket
+// policies for signed requests. In the dialect Both, a Deny does bind such requests, so a version ID
+// must not bypass it.
+func (p *Policy) ignoresCaller(s *statement, e *env) bool {
+	if !p.anonymousOnly || !s.minio || e.Principal.Type == Anonymous {
+		return false
+	}
+	return p.dialect == MinIO || s.allow || e.counterpart.action == "" || e.counterpart.awsOnly || e.counterpart.relation == supersedes
 }
 
 // HasMinIOMeaning reports whether any of the policies has MinIO's meaning.

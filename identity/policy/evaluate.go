@@ -112,14 +112,14 @@ func decisionWithoutStatement(effect Effect, by string) Decision {
 // matching Deny statement in *deny. It stores a matching Allow statement in *allow if that
 // statement names the principal more specifically than the statement already stored there.
 func (p *Policy) findMatches(e *env, deny, allow *statementMatch) {
-	if p.ignoresCaller(e) {
-		return
-	}
 	statements := p.statementsOfPass(e.secondPass)
 	for i := range statements {
 		s := &statements[i]
 		if s.allow && allow.grade >= gradeEntity && (s.principals == nil || allow.grade == gradeSession) {
 			continue // cannot improve on the existing Allow
+		}
+		if p.ignoresCaller(s, e) {
+			continue
 		}
 		g := s.match(e)
 		switch {

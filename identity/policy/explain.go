@@ -21,12 +21,12 @@ func MissingConditionKeys(r *Request, p *Policies) (keys []string) {
 	}
 	e := newEnv(r)
 	for _, one := range slices.Concat(p.Identity, p.Session, []*Policy{p.Bucket}) {
-		if one == nil || one.ignoresCaller(&e) {
+		if one == nil {
 			continue
 		}
 		for _, s := range one.statements {
 			conditions := s.conditions
-			if s.conditions = nil; s.match(&e) == gradeNone {
+			if s.conditions = nil; one.ignoresCaller(&s, &e) || s.match(&e) == gradeNone {
 				continue
 			}
 			for i := range conditions {

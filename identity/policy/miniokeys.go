@@ -25,10 +25,11 @@ const UnknownClaim = "\x00unknown"
 // all dialects.
 var SessionClaims = []string{"sub", "aud", "azp", "iss", "preferred_username", "upn", "email", "name", "given_name", "family_name"}
 
-// MinIOClaims lists the claims of a token that MinIO provides as jwt: keys.
+// MinIOClaims lists the claims of a token that MinIO provides as condition keys. The claims userid
+// and username replace the aws: keys with these names.
 var MinIOClaims = []string{
 	"address", "aud", "birthdate", "client_id", "email", "family_name", "gender", "given_name", "groups", "iss", "jti", "middle_name",
-	"name", "nickname", "phone_number", "picture", "preferred_username", "profile", "scope", "sub", "upn", "website",
+	"name", "nickname", "phone_number", "picture", "preferred_username", "profile", "scope", "sub", "upn", "userid", "username", "website",
 }
 
 // minioKeyTraits is a set of properties of one of MinIO's condition keys.
@@ -105,6 +106,23 @@ func isUniqueID(text string) bool {
 	return len(text) >= minLen && (strings.HasPrefix(text, "AIDA") || strings.HasPrefix(text, "AROA"))
 }
 
+// globalKeys lists the aws: keys that can have a value, except for those in minioKeys and
+// restrictingKeys.
+var globalKeys = []string{
+	"aws:federatedprovider", "aws:multifactorauthpresent", "aws:principalisawsservice", "aws:principalservicename", "aws:principaltag",
+	"aws:requestedregion", "aws:requesttag", "aws:resourceaccount", "aws:resourcetag", "aws:tagkeys", "aws:tokenissuetime", "aws:viaawsservice",
+}
+
+// isMisspelledKey reports whether a lower-case key has a prefix that MinIO uses, but is unknown.
+func isMisspelledKey(key string) bool {
+	name, _, _ := strings.Cut(key, "/")
+	service, claim, _ := strings.Cut(name, ":")
+	_, isS3Key := conditionKeyGroup(key)
+	known := isS3Key || findMinIOKey(key).spelling != "" || restrictingKeys[key] || slices.Contains(globalKeys, name) ||
+		service == "jwt" && slices.Contains(SessionClaims, claim)
+	return !known && slices.Contains([]string{"aws", "jwt", "ldap", "s3", "svc"}, service)
+}
+
 // unusableKeyHint explains why one of MinIO's keys would never match in a new document. It returns
 // "" if the key is usable.
 func (r Rules) unusableKeyHint(key string) string {
@@ -128,22 +146,27 @@ func baseKey(key string) string {
 
 // rewriteVariables prepares a pattern in MinIO's dialect for parsePattern. It adds the prefix to the
 // variables that MinIO substitutes, and escapes the text that MinIO takes literally. Variables for
-// keys that MinIO lacks keep their meaning.
-func (r Rules) rewriteVariables(text string) string {
+// keys that MinIO lacks keep their meaning. A new document must not have a variable that only AWS
+// would substitute.
+func (r Rules) rewriteVariables(text string) (string, error) {
 	if r.Dialect != MinIO {
-		return text
+		return text, nil
 	}
 	var b strings.Builder
 	for {
 		before, after, found := strings.Cut(text, "${")
 		if b.WriteString(before); !found {
-			return b.String()
+			return b.String(), nil
 		}
 		candidate, _, _ := strings.Cut(after, "${")
 		t, _, err := parseVariable("${" + candidate)
 		k := findMinIOKey(t.key)
 		switch substituted := k.traits&isVariable != 0 && strings.HasPrefix(after, k.spelling+"}"); {
-		case err != nil, k.spelling != "" && !substituted:
+		case k.spelling != "" && !substituted && r.Strict:
+			name, _, _ := strings.Cut(after, "}")
+			return "", r.newError(faultSyntax, "", "MinIO does not substitute "+quoted("${"+name+"}")+
+				"; its variables are case-sensitive and have no default, as in ${aws:username}")
+		case err != nil, k.spelling != "" && !substituted && !r.allVariables:
 			b.WriteString("${$}{")
 		case substituted && k.traits&sameAsAWS == 0:
 			b.WriteString("${" + minioVariablePrefix)
@@ -160,9 +183,9 @@ func requestKeys(key string) []string {
 	case key:
 		return []string{key}
 	case "aws:username", "ldap:username":
-		return []string{base, "ldap:username"}
+		return []string{base, "ldap:username", MinIOKeyPrefix + "jwt:username"}
 	case "aws:userid":
-		return []string{base, "ldap:user"}
+		return []string{base, "ldap:user", MinIOKeyPrefix + "jwt:userid"}
 	case "aws:groups", "jwt:groups", "ldap:groups":
 		return []string{base, "ldap:groups", MinIOKeyPrefix + "jwt:groups"}
 	default:
@@ -196,9 +219,9 @@ func (e *env) minioValues(key string, traits minioKeyTraits) []string {
 	name := cmp.Or(e.Principal.Username, e.Principal.Name, e.Principal.ID)
 	switch key {
 	case "aws:username", "ldap:username":
-		return firstOf(e.Keys["ldap:username"], e.derived(name))
+		return firstOf(e.Keys["ldap:username"], firstOf(e.Keys[MinIOKeyPrefix+"jwt:username"], e.derived(name)))
 	case "aws:userid":
-		return firstOf(e.Keys["ldap:user"], e.derived(name))
+		return firstOf(e.Keys["ldap:user"], firstOf(e.Keys[MinIOKeyPrefix+"jwt:userid"], e.derived(name)))
 	case "aws:groups", "jwt:groups", "ldap:groups":
 		return firstOf(e.Keys[MinIOKeyPrefix+"jwt:groups"], e.Keys["ldap:groups"])
 	case "aws:principaltype":

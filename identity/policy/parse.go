@@ -60,7 +60,7 @@ func compileMeaning(doc []byte, rules Rules) (*Policy, error) {
 	p.keys = p.collectConditionKeys()
 	for _, key := range p.keys {
 		if hint := rules.unusableKeyHint(key); rules.Strict && hint != "" {
-			return nil, rules.newError(faultSyntax, "", "the condition key "+quoted(baseKey(key))+" is not supported: "+hint)
+			return nil, rules.newError(faultSyntax, "", "the condition key "+quoted(findMinIOKey(baseKey(key)).spelling)+" is not supported: "+hint)
 		}
 	}
 	return p, nil

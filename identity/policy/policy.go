@@ -73,6 +73,8 @@ type Rules struct {
 	// MaxSize is the size limit in bytes. Zero selects the default limit for the Kind. The default
 	// for identity policies is MaxManaged.
 	MaxSize int
+
+	allVariables bool // MinIO's meaning also substitutes the variables that only AWS substitutes
 }
 
 func (r Rules) sizeLimit() int {

@@ -200,7 +200,9 @@ func TestBothDialectsAllowNoMoreThanEither(t *testing.T) {
 		r := drawRequest(t)
 		for _, r.Action = range []string{r.Action, GetObjectVersion, ListBucketVersions, GetObjectAcl} {
 			allows := func(d Dialect) bool { return Evaluate(r, policies[d]).Allowed() }
-			if allows(Both) != (allows(AWS) && allows(MinIO)) {
+			// For signed requests, only the dialect Both extends a bucket's Deny to versions.
+			mayBeStricter := r.Principal.Type != Anonymous && strings.Contains(r.Action, "Version")
+			if got, want := allows(Both), allows(AWS) && allows(MinIO); got != want && (got || !mayBeStricter) {
 				t.Fatalf("%+v: both %v, AWS %v, MinIO %v", r, allows(Both), allows(AWS), allows(MinIO))
 			}
 		}

@@ -52,8 +52,11 @@ func (r Rules) parseResource(text string, allowVariables bool) (resource, error)
 	if part[1] != "aws" && part[1] != "*" {
 		return s, r.resourceError(`Partition "`+part[1]+`" is not valid for resource "`+text+`".`, text)
 	}
-	var err error
-	if s.rest, err = parsePattern(r.rewriteVariables(part[5]), true, allowVariables); err != nil {
+	rest, err := r.rewriteVariables(part[5])
+	if err != nil {
+		return s, err
+	}
+	if s.rest, err = parsePattern(rest, true, allowVariables); err != nil {
 		return s, r.newError(faultResource, text, "Resource "+quoted(text)+": "+err.Error())
 	}
 	s.reads = variableKeys(s.rest)

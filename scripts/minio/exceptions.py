@@ -22,3 +22,11 @@ EXCEPTIONS = [
     Accepted("(variable|noversion)/.*", ".*", r"home\.literal",
              "MinIO takes ${*} and a variable without a value as literal text, which matters only for keys with that text."),
 ]
+
+# The policies that MinIO accepts and Holdfast may reject, as regular expressions for their names.
+REJECTED = [
+    ".*(LocationConstraint|DurationSeconds).*",  # unsupported keys
+    "(variable|noversion)/aws:UserName/.*",  # MinIO does not substitute this spelling
+    r"principal/(\*\*|bare-user|full-user|arn:.*)/.*",  # not "*" or an identity of the cluster
+    r"wildcard/GetObject\?/.*",  # matches no action
+]

@@ -2,7 +2,7 @@
 """Installs generated policies in a real MinIO and in Holdfast, and compares the requests that they allow.
 
 The test fails if Holdfast allows a request that MinIO denies, unless exceptions.py lists the case. A policy
-that Holdfast rejects allows nothing, and a policy that MinIO rejects is skipped. Holdfast runs in MinIO mode,
+that Holdfast rejects must be listed there too, and a policy that MinIO rejects is skipped. Holdfast runs in MinIO mode,
 except on the routes that start with "import-". See generator.py for the policies, routes.py for the entry
 points and callers, and probes.py for the requests.
 

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterable
 from typing import NamedTuple
 
-from exceptions import EXCEPTIONS, Accepted
+from exceptions import EXCEPTIONS, REJECTED, Accepted
 
 MAX_NAMES = 8  # per list; --verbose prints each difference
 
@@ -95,6 +95,7 @@ class Report:
     def finish(self, complete: bool) -> bool:
         """Prints the report, and returns whether the test passed. Only a complete run finds unused exceptions."""
         rejected = {name for message, names in self.rejected.items() if message != "MinIO" for name in names}
+        self.failures += [f"Holdfast rejects {name}" for name in sorted(rejected) if not re.fullmatch("|".join(REJECTED), name)]
         less = [case for case, result in self.results.items() if result == (True, False)]
         more = []
         used: collections.Counter[Accepted] = collections.Counter()

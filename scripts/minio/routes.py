@@ -106,6 +106,7 @@ def run_import(source: Server, target: Server) -> None:
                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
             if done.returncode == 0:
                 break
+            print(f"import {step[0]} failed: {done.stdout[-300:]}")
         else:
             sys.exit(f"holdfast admin import {' '.join(step)} exited with {done.returncode}:\n{done.stdout[-3000:]}")
 

@@ -85,9 +85,7 @@ func (s *Service) getPolicy(ctx context.Context, r *Request) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if dialect := s.Rules(b).Policy.Dialect(); dialect != policy.AWS {
-		r.ResponseHeader.Set(policy.DialectHeader, string(dialect))
-	}
+	r.ResponseHeader.Set(policy.DialectHeader, string(s.Rules(b).Policy.Dialect()))
 	rules := bucketPolicyRules(b.Name, s.AccountID(b.Owner))
 	stored, err := storedPolicyIDs(b)
 	if rules.IDs = stored.IDs; err != nil || len(rules.IDs) == 0 {
@@ -145,18 +143,15 @@ func (s *Service) onPutPolicy(ctx context.Context, r *Request, _ xmlio.Writable,
 // newPolicyDialect returns the dialect of the policy in a PutBucketPolicy request.
 func (s *Service) newPolicyDialect(r *Request) (policy.Dialect, error) {
 	given := policy.Dialect(strings.ToLower(r.Header.Get(policy.DialectHeader)))
-	previous := s.Rules(r.Bucket).Policy
 	switch {
 	case (given == policy.MinIO || given == policy.Both) && s.cfg.Level != nil && s.cfg.Level() < release.PolicyDialects:
 		return "", s3err.BadRequest(`Older nodes would ignore the policy's dialect. Upgrade all nodes, and run "holdfast admin upgrade finish".`)
-	case given != "":
+	case given != "" && given != policy.UnknownDialect:
 		return given, nil
-	case params.IsTrue(r.Header, headerConfirmSelf): // the author expects the policy to restrict root
+	case given != "", params.IsTrue(r.Header, headerConfirmSelf): // the policy must restrict signed requests
 		return s.cfg.MinIOMode.Dialect(miniopolicy.FromIAM), nil
-	case previous != nil && previous.Dialect() != policy.AWS:
-		return s.cfg.MinIOMode.Dialect(miniopolicy.FromMinIOAPI), nil
 	}
-	return s.cfg.MinIOMode.Dialect(miniopolicy.FromS3), nil
+	return s.cfg.MinIOMode.BucketDialect(s.Rules(r.Bucket).Policy), nil
 }
 
 // resolvePrincipalIDs looks up the principals of a new policy and returns their IDs as a

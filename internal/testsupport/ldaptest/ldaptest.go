@@ -62,6 +62,7 @@ dbnosync
 access to attrs=userPassword by anonymous auth
 access to filter=(description=hidden) by * none
 access to filter=(description=opaque) attrs=entryUUID,userAccountControl by * none
+access to filter=(description=private) attrs=member by * none
 access to * by users read by anonymous auth
 overlay ppolicy
 `
