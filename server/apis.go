@@ -93,7 +93,7 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 		Root: s.rootCredentials(), Targets: s.core.storage.events.Load().targets,
 		Options: importer.ServerOptions{
 			AnyRegion: s.cfg.AnyRegion, IgnoreACLs: s.cfg.IgnoreACLs, PlaceholderRoles: s.cfg.PlaceholderRoles, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
-			PostSignatureV2: s.cfg.PostSignatureV2, CORSOrigins: s.cfg.CORSOrigins, Domains: s.cfg.Domains,
+			PostSignatureV2: s.cfg.PostSignatureV2, PresignUnsignedSSEC: s.cfg.PresignUnsignedSSEC, CORSOrigins: s.cfg.CORSOrigins, Domains: s.cfg.Domains,
 			LDAP: s.cfg.LDAP.Enabled(), NestedGroups: s.cfg.LDAP.NestedGroups, TypedNames: s.cfg.LDAP.TypedNames,
 		},
 		CheckMasterKey: func(ctx context.Context, keyID string) error {

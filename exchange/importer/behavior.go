@@ -15,9 +15,9 @@ import (
 // ServerOptions holds the options of this server that decide whether it accepts requests that MinIO
 // accepts. The fields of server.Config with the same names describe them.
 type ServerOptions struct {
-	AnyRegion, IgnoreACLs, PlaceholderRoles, SecretsOverHTTP, PostSignatureV2 bool
-	LDAP, NestedGroups, TypedNames                                            bool
-	CORSOrigins, Domains                                                      []string
+	AnyRegion, IgnoreACLs, PlaceholderRoles, SecretsOverHTTP, PostSignatureV2, PresignUnsignedSSEC bool
+	LDAP, NestedGroups, TypedNames                                                                 bool
+	CORSOrigins, Domains                                                                           []string
 }
 
 // BehaviorChange is a server-wide difference that the clients of a MinIO source can notice.
@@ -89,6 +89,7 @@ func (s *minioSettings) changes(o *ServerOptions, region string) (all []Behavior
 	add(!o.IgnoreACLs, "--ignore-acls", "uploads with a canned ACL such as public-read are rejected, whereas MinIO ignores the ACL")
 	add(!o.PlaceholderRoles, "--placeholder-roles", "AssumeRole fails if RoleArn is a placeholder, whereas MinIO ignores it")
 	add(s.http && !o.SecretsOverHTTP, "--secrets-over-http", "STS and other calls that carry secret keys need HTTPS, whereas the source is reached over HTTP")
+	add(!s.http && !o.PresignUnsignedSSEC, "--presign-unsigned-sse-c", "SSE-C headers are rejected with presigned URLs from MinIO's SDKs, which do not sign them")
 	add(!o.PostSignatureV2, "--post-signature-v2", "browser upload forms with Signature Version 2 are rejected")
 	add(len(s.Services.Audit) > 0, "", "the source's audit targets are not imported, and audit entries have different fields and operation names")
 	add(s.Services.LDAP.Status != "" && !o.LDAP, "--ldap-url URL", "LDAP users cannot sign in")

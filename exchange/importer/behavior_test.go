@@ -54,14 +54,14 @@ func TestPlanChecksEventTargets(t *testing.T) {
 }
 
 func TestPlanNamesOptionsForMinIOClients(t *testing.T) {
-	lenient := importer.ServerOptions{AnyRegion: true, IgnoreACLs: true, PlaceholderRoles: true, PostSignatureV2: true, CORSOrigins: []string{"*"}}
+	lenient := importer.ServerOptions{AnyRegion: true, IgnoreACLs: true, PlaceholderRoles: true, PostSignatureV2: true, PresignUnsignedSSEC: true, CORSOrigins: []string{"*"}}
 	for _, row := range []struct {
 		info    string
 		options importer.ServerOptions
 		want    string
 	}{
-		{`{}`, importer.ServerOptions{}, "--any-region --cors-origin '*' --ignore-acls --placeholder-roles --post-signature-v2"},
-		{`{"region": "eu"}`, importer.ServerOptions{}, "--region eu --cors-origin '*' --ignore-acls --placeholder-roles --post-signature-v2"},
+		{`{}`, importer.ServerOptions{}, "--any-region --cors-origin '*' --ignore-acls --placeholder-roles --presign-unsigned-sse-c --post-signature-v2"},
+		{`{"region": "eu"}`, importer.ServerOptions{}, "--region eu --cors-origin '*' --ignore-acls --placeholder-roles --presign-unsigned-sse-c --post-signature-v2"},
 		{`{}`, lenient, ""},
 		{`{"domain": ["s3.example.com"]}`, lenient, "--domain s3.example.com"},
 	} {
