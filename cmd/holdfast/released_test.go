@@ -157,6 +157,12 @@ func TestReleasedScenariosContinue(t *testing.T) {
 		if _, err := os.Stat(set.Slapd); s.Scenario == set.MinIO && err != nil && os.Getenv("CI_MUST_RUN") == "" {
 			t.Skip("slapd is not installed")
 		}
+		if s.Scenario == set.MinIO { // in release 0.5.0, a version ID bypassed the Deny of the bucket policy
+			for _, caller := range []string{"anonymous", "reader"} {
+				bypass := set.Request{As: caller, Method: "GET", Target: "/public/private/file?versionId=null"}
+				s.Answers = append(s.Answers, set.RecordedResponse{Request: bypass, Status: 403, Fields: []string{"Error/Code=AccessDenied"}})
+			}
+		}
 		deployReleased(t, s, dir, func(ctx context.Context, d *set.Deployment) {
 			set.Continue(ctx, d)
 			level, err := d.Client().ProtocolLevel(ctx)
