@@ -11,7 +11,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/slowtest"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftlog"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -24,10 +24,10 @@ type sizeCheckingMetadata struct {
 }
 
 // maxResponseSize is a size in bytes safely below the limit for messages between nodes.
-const maxResponseSize = replica.MaxCommand + 1<<20
+const maxResponseSize = raftlog.MaxCommand + 1<<20
 
 func (m sizeCheckingMetadata) Apply(ctx context.Context, group uint32, cmd *metapb.Command) (*metapb.Result, error) {
-	if n := proto.Size(cmd); n > replica.MaxCommand {
+	if n := proto.Size(cmd); n > raftlog.MaxCommand {
 		m.t.Errorf("a command of %d bytes: %T", n, cmd.Op)
 	}
 	return m.Metadata.Apply(ctx, group, cmd)

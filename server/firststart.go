@@ -4,6 +4,7 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/erasure"
+	"holdfast/meta/raftstate"
 	"holdfast/meta/replica"
 	"holdfast/node/drive"
 )
@@ -54,7 +55,7 @@ func hasStoredCopies(d *drive.Drive) bool {
 // because other key ranges may start with millions of tombstones that Badger would have to skip.
 func hasAnyKeys(db *badger.DB) (found bool) {
 	err := db.View(func(txn *badger.Txn) error {
-		for _, prefix := range []string{replica.StatePrefix, ""} {
+		for _, prefix := range []string{raftstate.StatePrefix, ""} {
 			options := badger.DefaultIteratorOptions
 			options.PrefetchValues, options.Prefix = false, []byte(prefix)
 			it := txn.NewIterator(options)

@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/node"
 	"holdfast/node/drive"
@@ -23,7 +24,7 @@ import (
 // startReopener enables the automatic recovery of drives that are offline or damaged. The replicas
 // must already be running. The serve callback puts a drive into service. The driveStatuses callback
 // returns the status of all drives in the cluster, and groupStatus the status of all groups.
-func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status, groupStatus func(context.Context) replica.Status) {
+func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status, groupStatus func(context.Context) raftgroup.Status) {
 	s.serve = serve
 	dataDrives := func() []node.Status { // only they count toward the shards that a write needs
 		return slices.DeleteFunc(driveStatuses(), func(st node.Status) bool { return s.currentView().IsMetadata(st.ID) })

@@ -11,7 +11,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/internal/telemetry"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 )
 
@@ -164,7 +164,7 @@ func toDriveStats(st node.Status) telemetry.Drive {
 	}
 }
 
-func (s *server) groupStatuses() []replica.GroupStatus {
+func (s *server) groupStatuses() []raftgroup.GroupStatus {
 	c := s.currentCore()
 	if c == nil {
 		return nil
@@ -184,7 +184,7 @@ func (s *server) groupStats() []telemetry.Group {
 
 // toGroupStats converts a group's status to metrics. Even a follower reports whether the group has
 // a leader, because the monitoring system may be unable to reach the leader's node.
-func toGroupStats(g *replica.GroupStatus) telemetry.Group {
+func toGroupStats(g *raftgroup.GroupStatus) telemetry.Group {
 	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: g.Term}
 	for _, r := range g.Replicas {
 		f.Applied, f.Term, f.Leader = max(f.Applied, r.Applied), max(f.Term, r.Term), f.Leader || r.Leader != 0
@@ -226,7 +226,7 @@ func allDrivesUp(drives []cluster.DriveView) bool {
 func (s *server) allGroupsRedundant(c *core) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), statusTimeout)
 	defer cancel()
-	return !slices.ContainsFunc(c.storage.host.UnstableGroups(ctx), func(g replica.GroupStatus) bool { return !g.Redundant() })
+	return !slices.ContainsFunc(c.storage.host.UnstableGroups(ctx), func(g raftgroup.GroupStatus) bool { return !g.Redundant() })
 }
 
 // waitForLeaders waits until every group has a leader. After LeaderWaitTimeout, it logs an error and

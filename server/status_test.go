@@ -5,7 +5,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -13,12 +13,12 @@ import (
 // leader's node cannot be scraped.
 func TestFollowersReportTheirLeader(t *testing.T) {
 	for name, c := range map[string]struct {
-		g      replica.GroupStatus
+		g      raftgroup.GroupStatus
 		leader bool
 	}{
-		"leads":           {replica.GroupStatus{Leader: id.Drive{1}, Replicas: []replica.ReplicaStatus{{Leader: 1}}}, true},
-		"follows":         {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}, {Leader: 2}}}, true},
-		"knows no leader": {replica.GroupStatus{Replicas: []replica.ReplicaStatus{{}}}, false},
+		"leads":           {raftgroup.GroupStatus{Leader: id.Drive{1}, Replicas: []raftgroup.ReplicaStatus{{Leader: 1}}}, true},
+		"follows":         {raftgroup.GroupStatus{Replicas: []raftgroup.ReplicaStatus{{}, {Leader: 2}}}, true},
+		"knows no leader": {raftgroup.GroupStatus{Replicas: []raftgroup.ReplicaStatus{{}}}, false},
 	} {
 		if toGroupStats(&c.g).Leader != c.leader {
 			t.Errorf("a node that %s reports %t", name, !c.leader)

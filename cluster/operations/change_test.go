@@ -9,7 +9,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -139,7 +139,7 @@ func TestRemoveRejectedWhenGroupIsUnavailable(t *testing.T) {
 		t.Fatal(err)
 	}
 	w.removeReplicas(d)
-	w.status[3] = replica.GroupStatus{Group: 3} // the group's members are unknown
+	w.status[3] = raftgroup.GroupStatus{Group: 3} // the group's members are unknown
 	_, err := o.RemoveDrive(t.Context(), d.String(), false)
 	wantRejection(t, err, CodeNotEmpty)
 }

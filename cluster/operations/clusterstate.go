@@ -10,14 +10,14 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
 // clusterState is the snapshot of the cluster on which an operation is based.
 type clusterState struct {
 	*shardmove.DriveSet
-	groups []replica.GroupStatus
+	groups []raftgroup.GroupStatus
 	advice map[id.Drive]string // operator advice for drives that failed to open
 	// usage holds the amount of data stored with each scheme. It is empty unless the operation has
 	// queried it.
@@ -149,7 +149,7 @@ func (cs *clusterState) maxVoters() (n int) {
 	return n
 }
 
-func voters(g *replica.GroupStatus) (members []replica.MemberStatus) {
+func voters(g *raftgroup.GroupStatus) (members []raftgroup.MemberStatus) {
 	for _, m := range g.Members {
 		if m.Voter {
 			members = append(members, m)

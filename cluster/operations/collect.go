@@ -11,7 +11,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -47,7 +47,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 		s.Redundancy.CorruptDrives += len(reports[i].Corrupt)
 	}
 	redundant := isFullyRedundant(p, reports, &s)
-	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g replica.GroupStatus) bool {
+	s.movingReplica = redundant && slices.ContainsFunc(p.groups, func(g raftgroup.GroupStatus) bool {
 		_, learner := shardmove.Learner(&g)
 		return learner || !g.Stable()
 	})
@@ -330,7 +330,7 @@ func (cs *clusterState) hasSurveyed(r *nodeReport) bool {
 	if r.err != nil {
 		return false
 	}
-	leads := slices.ContainsFunc(cs.groups, func(g replica.GroupStatus) bool {
+	leads := slices.ContainsFunc(cs.groups, func(g raftgroup.GroupStatus) bool {
 		d := cs.Drive(g.Leader)
 		return d != nil && d.Node == r.node.ID
 	})

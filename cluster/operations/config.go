@@ -20,7 +20,7 @@ import (
 	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
 	"holdfast/internal/trace"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // Layout provides the current view of the cluster. It is implemented by *cluster.Directory.
@@ -35,7 +35,7 @@ type Layout interface {
 // Groups reports the status of all metadata groups, including those led by other nodes. It is
 // implemented by *wire.Router, and by *replica.Host in single-process mode.
 type Groups interface {
-	Status(ctx context.Context) replica.Status
+	Status(ctx context.Context) raftgroup.Status
 }
 
 // Repair controls this node's repair and scrub. It is implemented by *repair.Repairer.

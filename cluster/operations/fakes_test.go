@@ -19,7 +19,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/metatest"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -39,7 +39,7 @@ type fakeCluster struct {
 	local         id.Node
 	shards        int64
 	disk          uint64 // file system ID shared by a node's drives, or 0 if they do not share one
-	status        []replica.GroupStatus
+	status        []raftgroup.GroupStatus
 	peers         map[id.Node]string
 	notifications int
 	editView      func(*cluster.View) // if set, changes every View
@@ -110,12 +110,12 @@ func (c *fakeCluster) assignReplicas(factor int) {
 	v := c.View()
 	c.status = nil
 	for g := range uint32(objectGroups + 1) {
-		s := replica.GroupStatus{Group: g, Term: 3}
+		s := raftgroup.GroupStatus{Group: g, Term: 3}
 		for i, d := range placement.Replicas(v.Candidates(), g, factor) {
 			if i == 0 {
 				s.Leader = d
 			}
-			s.Members = append(s.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: true})
+			s.Members = append(s.Members, raftgroup.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: true})
 		}
 		c.status = append(c.status, s)
 	}
@@ -141,7 +141,7 @@ func (c *fakeCluster) kill(drives ...id.Drive) {
 func (c *fakeCluster) removeReplicas(d id.Drive) {
 	for i := range c.status {
 		g := &c.status[i]
-		g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m replica.MemberStatus) bool { return m.Drive == d })
+		g.Members = slices.DeleteFunc(slices.Clone(g.Members), func(m raftgroup.MemberStatus) bool { return m.Drive == d })
 		if g.Leader == d {
 			g.Leader = g.Members[0].Drive
 		}
@@ -149,14 +149,14 @@ func (c *fakeCluster) removeReplicas(d id.Drive) {
 }
 
 // Status implements Groups.
-func (c *fakeCluster) Status(context.Context) replica.Status {
+func (c *fakeCluster) Status(context.Context) raftgroup.Status {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := slices.Clone(c.status)
 	for i := range all {
 		all[i].Members = slices.Clone(all[i].Members)
 	}
-	return replica.Status{Groups: all}
+	return raftgroup.Status{Groups: all}
 }
 
 // NotifyLayoutChanged implements Layout.

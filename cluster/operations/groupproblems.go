@@ -7,11 +7,11 @@ import (
 	"holdfast/cluster"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // groupProblems describes the problems of one metadata group.
-func (cs *clusterState) groupProblems(g *replica.GroupStatus) (problems []string) {
+func (cs *clusterState) groupProblems(g *raftgroup.GroupStatus) (problems []string) {
 	addProblem := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	if g.Leader.IsZero() {
 		addProblem("no leader")
@@ -36,7 +36,7 @@ func (cs *clusterState) groupProblems(g *replica.GroupStatus) (problems []string
 	}
 	for _, r := range g.Replicas {
 		// A failed replica does not matter if it has already been replaced.
-		needed := len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Drive == r.Drive })
+		needed := len(g.Members) == 0 || slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == r.Drive })
 		if r.Failed != "" && needed {
 			addProblem("the replica on drive %s has failed: %s", r.Drive.String()[:shortIDLen], r.Failed)
 		}
@@ -53,7 +53,7 @@ func (cs *clusterState) groupsWithoutQuorum() (n int) {
 	}
 	for i := range cs.groups {
 		g := &cs.groups[i]
-		hasQuorum := func(r replica.ReplicaStatus) bool {
+		hasQuorum := func(r raftgroup.ReplicaStatus) bool {
 			return len(r.Voters) == 0 || g.CanElect(r.Voters, slices.Concat(online, r.VotesFor))
 		}
 		if g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
@@ -70,7 +70,7 @@ const maxGroupLines = 6
 // addGroupProblems adds the problems of all groups. Replicas on offline drives are counted rather
 // than listed, because those drives are reported separately.
 func (cs *clusterState) addGroupProblems(l *health.List) {
-	isAway := func(m replica.MemberStatus) bool { return !cs.Alive(m.Drive) }
+	isAway := func(m raftgroup.MemberStatus) bool { return !cs.Alive(m.Drive) }
 	short, lines := 0, 0
 	for _, g := range cs.groups {
 		if slices.ContainsFunc(g.Members, isAway) {

@@ -6,7 +6,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // metadataWarningPercent is the usage at which a metadata drive is reported as a problem. The
@@ -66,7 +66,7 @@ func (cs *clusterState) metadataStatus() *MetadataStatus {
 }
 
 // countDataCopies returns the number of up-to-date replicas that a group has on data drives.
-func (cs *clusterState) countDataCopies(g *replica.GroupStatus) (n int) {
+func (cs *clusterState) countDataCopies(g *raftgroup.GroupStatus) (n int) {
 	for _, m := range g.Members {
 		if !cs.IsMetadata(m.Drive) && (m.Voter && m.Healthy() || m.IsCaughtUpStandby()) {
 			n++
@@ -83,7 +83,7 @@ func (cs *clusterState) addMetadataCopyProblem(l *health.List, s *MetadataStatus
 	if !s.lacksCopies() {
 		return
 	}
-	short := slices.DeleteFunc(slices.Clone(cs.groups), func(g replica.GroupStatus) bool {
+	short := slices.DeleteFunc(slices.Clone(cs.groups), func(g raftgroup.GroupStatus) bool {
 		return g.Leader.IsZero() || cs.countDataCopies(&g) >= s.WantedCopies
 	})
 	if len(short) > 0 {

@@ -10,7 +10,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -41,7 +41,7 @@ func newCappedCluster(t *testing.T, scheme erasure.Scheme, nodes, data, metadata
 		voters, standbys := drives.PlanRoles(g, numVoters, copies, func(id.Drive) bool { return true })
 		g.Leader, g.Members = voters[0], nil
 		for n, d := range slices.Concat(voters, standbys) {
-			g.Members = append(g.Members, replica.MemberStatus{RaftID: uint64(n + 1), Drive: d, Voter: n < len(voters), Standby: n >= len(voters), Active: true, Match: 1})
+			g.Members = append(g.Members, raftgroup.MemberStatus{RaftID: uint64(n + 1), Drive: d, Voter: n < len(voters), Standby: n >= len(voters), Active: true, Match: 1})
 		}
 	}
 	return c
@@ -133,7 +133,7 @@ func TestSchemeChangeWaitsForStandbys(t *testing.T) {
 	planned, lagging := g.Members, slices.Clone(g.Members)
 	lagging[len(lagging)-1].Lag = time.Minute
 	for name, c := range map[string]struct {
-		members []replica.MemberStatus
+		members []raftgroup.MemberStatus
 		left    int
 	}{"as planned": {planned, 0}, "a standby is missing": {planned[:len(planned)-1], 1}, "a standby lags": {lagging, 1}} {
 		g.Members = c.members

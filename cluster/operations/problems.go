@@ -11,7 +11,7 @@ import (
 	"holdfast/cluster/jobs"
 	"holdfast/internal/health"
 	"holdfast/internal/release"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // wholeCluster returns the subject of a problem that concerns no single node, drive or job.
@@ -148,7 +148,7 @@ func (o *Operator) addUpgradeProblem(l *health.List, cs *clusterState, nodes *To
 	if !upgrading || nodes == nil || nodes.Writes != 0 || slices.ContainsFunc(cs.activeStorageNodes(), isDown) {
 		return
 	}
-	if slices.ContainsFunc(cs.groups, func(g replica.GroupStatus) bool { return !g.Stable() }) { // a node has just restarted
+	if slices.ContainsFunc(cs.groups, func(g raftgroup.GroupStatus) bool { return !g.Stable() }) { // a node has just restarted
 		return
 	}
 	remedy := "Restart the nodes when clients can wait"

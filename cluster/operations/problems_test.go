@@ -22,7 +22,7 @@ import (
 	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
 	"holdfast/internal/testsupport/healthtest"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -93,18 +93,18 @@ func faultsByCode() map[health.Code]fault {
 		health.QuorumLost: func(v *rpcCluster) {
 			voters := []id.Drive{driveID(0, 0), driveID(1, 0), driveID(2, 0)}
 			v.kill(voters[1:]...)
-			v.status[1] = replica.GroupStatus{Group: 1, Replicas: []replica.ReplicaStatus{{Drive: voters[0], RaftID: 1, Voters: voters}}}
+			v.status[1] = raftgroup.GroupStatus{Group: 1, Replicas: []raftgroup.ReplicaStatus{{Drive: voters[0], RaftID: 1, Voters: voters}}}
 		},
 		health.GroupLeaderless: func(v *rpcCluster) { v.status[1].Leader = id.Drive{} },
 		health.GroupDegraded:   func(v *rpcCluster) { v.status[1].Members[1].Lost = true },
 		health.MetadataCorrupt: reporting(Condition{Corrupt: []CorruptDrive{{Path: "/mnt/a", Reason: "no majority"}}}),
 		health.MetadataCopiesMissing: func(v *rpcCluster) {
 			onDrives(1, func(d *cluster.DriveView) { d.Metadata = true })(v)
-			v.status[1].Members = []replica.MemberStatus{{RaftID: 1, Drive: driveID(0, 0), Voter: true, Active: true}}
+			v.status[1].Members = []raftgroup.MemberStatus{{RaftID: 1, Drive: driveID(0, 0), Voter: true, Active: true}}
 		},
 		health.MetadataBacklog: func(v *rpcCluster) {
 			standby := driveID(1, 1)
-			v.status[1].Replicas = []replica.ReplicaStatus{{Drive: standby, RaftID: 9, Standbys: []id.Drive{standby}, Applied: 1, Last: maxStandbyBacklog + 2}}
+			v.status[1].Replicas = []raftgroup.ReplicaStatus{{Drive: standby, RaftID: 9, Standbys: []id.Drive{standby}, Applied: 1, Last: maxStandbyBacklog + 2}}
 		},
 		health.DataUnavailable:    func(v *rpcCluster) { v.kill(driveID(0, 0), driveID(1, 0), driveID(2, 0)) },
 		health.WritesFailing:      onDrives(5, full),

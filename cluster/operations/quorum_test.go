@@ -6,7 +6,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 func TestGapWithMissingVoterCountsAsLostQuorum(t *testing.T) {
@@ -16,7 +16,7 @@ func TestGapWithMissingVoterCountsAsLostQuorum(t *testing.T) {
 		view.Drives[i].ID, view.Drives[i].Alive = voters[i], true
 	}
 	for gap, want := range map[bool]int{false: 0, true: 1} {
-		p := &clusterState{DriveSet: shardmove.NewDriveSet(view), groups: []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{
+		p := &clusterState{DriveSet: shardmove.NewDriveSet(view), groups: []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{
 			{Drive: voters[0], Voters: voters, Gap: gap},
 			{Drive: voters[1], Voters: voters},
 		}}}}

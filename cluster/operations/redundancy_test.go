@@ -9,13 +9,13 @@ import (
 	"holdfast/cluster/replicaplan"
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 func TestReplicaMoveKeepsFullRedundancy(t *testing.T) {
 	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
 	w.status[0].Joint = true
-	w.status[1].Members = append(w.status[1].Members, replica.MemberStatus{RaftID: 9, Drive: driveID(0, 6)})
+	w.status[1].Members = append(w.status[1].Members, raftgroup.MemberStatus{RaftID: 9, Drive: driveID(0, 6)})
 	s := o.Status(t.Context())
 	if !s.Redundancy.Full || len(s.Trouble) > 0 {
 		t.Errorf("full %v, problems %q", s.Redundancy.Full, s.Trouble)
@@ -34,7 +34,7 @@ func TestStatusMentionsReviveOnlyWithoutQuorum(t *testing.T) {
 			drives = append(drives, m.Drive)
 		}
 		w.kill(drives[:dead]...)
-		*g = replica.GroupStatus{Group: 1, Replicas: []replica.ReplicaStatus{{Drive: drives[2], RaftID: 3, Voters: drives}}}
+		*g = raftgroup.GroupStatus{Group: 1, Replicas: []raftgroup.ReplicaStatus{{Drive: drives[2], RaftID: 3, Voters: drives}}}
 		if text := strings.Join(o.Status(t.Context()).Trouble, "\n"); strings.Contains(text, "admin revive") != want {
 			t.Errorf("%d of 3 drives offline: %s", dead, text)
 		}

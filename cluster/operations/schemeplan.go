@@ -9,7 +9,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // SchemeOutlook describes the projected capacity and fault tolerance of a cluster, assuming that
@@ -35,12 +35,12 @@ func (cs *clusterState) withScheme(scheme erasure.Scheme, numVoters int) *cluste
 		numVoters, _ = next.DesiredReplicaCounts()
 	}
 	// Check only one group, because placement spreads all groups in the same way.
-	g := replica.GroupStatus{Group: 1}
+	g := raftgroup.GroupStatus{Group: 1}
 	drives, _ := next.PlanRoles(&g, numVoters, 0, func(id.Drive) bool { return true })
 	for _, d := range drives {
-		g.Leader, g.Members = drives[0], append(g.Members, replica.MemberStatus{Drive: d, Voter: true, Active: true})
+		g.Leader, g.Members = drives[0], append(g.Members, raftgroup.MemberStatus{Drive: d, Voter: true, Active: true})
 	}
-	next.groups = []replica.GroupStatus{g}
+	next.groups = []raftgroup.GroupStatus{g}
 	return next
 }
 

@@ -9,7 +9,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // SchemeStatus describes the schemes of the stored data and the progress of re-encoding. Counts
@@ -204,7 +204,7 @@ func (cs *clusterState) replicaProgress() (wanted, groupsLeft int) {
 	wanted, _ = cs.DesiredReplicaCounts()
 	for i := range cs.groups {
 		g := &cs.groups[i]
-		lagging := slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return m.Standby && !m.IsCaughtUpStandby() })
+		lagging := slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.Standby && !m.IsCaughtUpStandby() })
 		if lagging || !cs.HasDesiredReplicas(g) {
 			groupsLeft++
 		}

@@ -11,7 +11,7 @@ import (
 	"holdfast/cluster/replicaplan"
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -36,7 +36,7 @@ func TestAnyFaultPreventsFullRedundancy(t *testing.T) {
 		"a replica has lost its log": func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.status[3].Members[0].Lost = true },
 		"a replica is catching up":   func(w *fakeCluster, _ *fakeWorker, _ *Operator) { w.status[3].Members[0].Uninformed = true },
 		"a replica has stopped": func(w *fakeCluster, _ *fakeWorker, _ *Operator) {
-			w.status[0].Replicas = []replica.ReplicaStatus{{Drive: w.status[0].Members[0].Drive, Failed: "disk"}}
+			w.status[0].Replicas = []raftgroup.ReplicaStatus{{Drive: w.status[0].Members[0].Drive, Failed: "disk"}}
 		},
 		"a corrupt drive waits": func(_ *fakeCluster, _ *fakeWorker, o *Operator) {
 			o.cfg.Condition = func() Condition { return Condition{Corrupt: []CorruptDrive{{Path: "/mnt/a", Reason: "no majority"}}} }
@@ -64,7 +64,7 @@ func TestAnyFaultPreventsFullRedundancy(t *testing.T) {
 
 func TestReplacedFailedReplicaIsIgnored(t *testing.T) {
 	w, _, o := newSingleNode(t, erasure.Scheme{K: 4, M: 2}, 7)
-	w.status[0].Replicas = []replica.ReplicaStatus{{Drive: driveID(9, 9), Failed: "disk"}}
+	w.status[0].Replicas = []raftgroup.ReplicaStatus{{Drive: driveID(9, 9), Failed: "disk"}}
 	if s := o.Status(t.Context()); !s.Redundancy.Full || len(s.Trouble) > 0 {
 		t.Errorf("full %v, %v", s.Redundancy.Full, s.Trouble)
 	}
@@ -206,7 +206,7 @@ func TestElectionIsNotReportedAsMissingDrive(t *testing.T) {
 	if may := s.Redundancy.MayFail.Drives; s.Redundancy.Full || may != newTolerance(0, 0) || strings.Contains(strings.Join(s.Trouble, "\n"), "missing") {
 		t.Errorf("a new leader: %+v, %q", s.Redundancy, s.Trouble)
 	}
-	w.status[1] = replica.GroupStatus{Group: 1}
+	w.status[1] = raftgroup.GroupStatus{Group: 1}
 	s = o.Status(t.Context())
 	if may := s.Redundancy.MayFail.Drives; may != newTolerance(-1, -1) || len(s.Trouble) == 0 || !strings.Contains(s.Trouble[0], "has no leader") {
 		t.Errorf("no leader: %+v, %q", s.Redundancy, s.Trouble)

@@ -10,7 +10,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -168,7 +168,7 @@ func (cs *clusterState) metadataTolerance(domain failureDomain) int {
 	return least
 }
 
-func (cs *clusterState) groupTolerance(g *replica.GroupStatus, domain failureDomain) int {
+func (cs *clusterState) groupTolerance(g *raftgroup.GroupStatus, domain failureDomain) int {
 	if g.Leader.IsZero() {
 		return -1
 	}

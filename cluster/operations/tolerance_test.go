@@ -13,6 +13,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -64,7 +65,7 @@ func TestFaultToleranceMatchesScheme(t *testing.T) {
 
 func TestLeaderlessGroupHasNoTolerance(t *testing.T) {
 	w := newFakeCluster(t, erasure.Scheme{K: 2, M: 2}, []int{1, 1, 1, 1})
-	w.status[2] = replica.GroupStatus{Group: 2}
+	w.status[2] = raftgroup.GroupStatus{Group: 2}
 	if got := computeTolerance(t, w, false); got.Drives != newTolerance(-1, -1) {
 		t.Errorf("%+v", got.Drives)
 	}

@@ -24,7 +24,7 @@ import (
 	"holdfast/internal/testsupport/nodetest"
 	"holdfast/internal/wait"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/node/client"
 	"holdfast/object"
@@ -292,9 +292,9 @@ type staticGroups struct{}
 
 func (staticGroups) IsLeader(uint32) bool { return true }
 
-func (staticGroups) Status(context.Context) (s replica.Status) {
+func (staticGroups) Status(context.Context) (s raftgroup.Status) {
 	for g := range uint32(testGroups + 1) {
-		s.Groups = append(s.Groups, replica.GroupStatus{Group: g, Leader: id.Drive{99}, Members: []replica.MemberStatus{{RaftID: 1, Drive: id.Drive{99}, Voter: true, Active: true}}})
+		s.Groups = append(s.Groups, raftgroup.GroupStatus{Group: g, Leader: id.Drive{99}, Members: []raftgroup.MemberStatus{{RaftID: 1, Drive: id.Drive{99}, Voter: true, Active: true}}})
 	}
 	return s
 }

@@ -6,7 +6,7 @@ import (
 
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/node/drive"
 )
@@ -35,7 +35,7 @@ type Config struct {
 	Drives Drives
 	Groups Groups
 	// GroupStatus returns the status of the groups and their replicas on all nodes that respond.
-	GroupStatus func(context.Context) replica.Status
+	GroupStatus func(context.Context) raftgroup.Status
 	// DriveStatuses returns the status of every drive in the cluster, as seen by this node. Lost
 	// drives are excluded.
 	DriveStatuses func() []node.Status

@@ -17,7 +17,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/node/drive"
 	"holdfast/node/drive/log"
@@ -38,7 +38,7 @@ type testNode struct {
 	removalFunc    func(uint32) error // overrides removalErr if set
 	onRemovalCheck func()             // called on each call to CheckRemovable
 	onReopen       func(*drive.Drive) // called at the end of each Reopen
-	groups         replica.Status
+	groups         raftgroup.Status
 	mu             sync.Mutex
 	current        *drive.Drive
 }
@@ -73,7 +73,7 @@ func (n *testNode) start() {
 	n.opener.Start(Config{
 		Scheme: func() erasure.Scheme { return erasure.Scheme{K: 1} },
 		Drives: n, Groups: n, DriveStatuses: func() []node.Status { return append(slices.Clone(n.others), n.current.Status()) },
-		GroupStatus: func(context.Context) replica.Status { return n.groups },
+		GroupStatus: func(context.Context) raftgroup.Status { return n.groups },
 		Serve:       func(d *drive.Drive) { n.served <- d }, Logger: slog.New(slog.DiscardHandler),
 	})
 }

@@ -7,7 +7,8 @@ import (
 
 	"holdfast/internal/wait"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 	"holdfast/node/drive"
 )
 
@@ -23,11 +24,11 @@ const (
 
 // CheckDispensable decides whether a drive may set aside a damaged database or Raft log. It
 // implements drive.Config.CheckDispensable, and requires proof for every group (see
-// replica.Status.CheckDispensable). Before Start, the only possible proof is a complete Raft log.
+// raftgroup.Status.CheckDispensable). Before Start, the only possible proof is a complete Raft log.
 func (o *Opener) CheckDispensable(ctx context.Context, damage drive.Damage) error {
-	var coverage replica.LogCoverage
+	var coverage raftgroup.LogCoverage
 	if damage.ReplayLog != nil {
-		coverage, _ = replica.ReadLogCoverage(damage.ReplayLog) // an unreadable log covers nothing
+		coverage, _ = raftlog.ReadLogCoverage(damage.ReplayLog) // an unreadable log covers nothing
 	}
 	for deadline := time.Now().Add(proofTimeout); ; {
 		status := o.GroupStatus(ctx)
@@ -50,7 +51,7 @@ func (o *Opener) checkSoleVoters(ctx context.Context, t *recoveryTask) error {
 			if r.Drive != t.drive || len(r.Voters) != 1 || r.Voters[0] != t.drive {
 				continue
 			}
-			coverage := replica.LogCoverage{g.Group: r.First - 1}
+			coverage := raftgroup.LogCoverage{g.Group: r.First - 1}
 			if r.First <= firstLogIndex {
 				coverage[g.Group] = 0
 			}
@@ -66,12 +67,12 @@ func (o *Opener) checkSoleVoters(ctx context.Context, t *recoveryTask) error {
 }
 
 // GroupStatus returns the status of the groups on all nodes. It is empty before Start.
-func (o *Opener) GroupStatus(ctx context.Context) replica.Status {
+func (o *Opener) GroupStatus(ctx context.Context) raftgroup.Status {
 	o.mu.Lock()
 	status := o.cfg.GroupStatus
 	o.mu.Unlock()
 	if status == nil {
-		return replica.Status{}
+		return raftgroup.Status{}
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

@@ -13,7 +13,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/node/drive"
 )
@@ -262,7 +262,7 @@ func TestSlowClosingDriveRecovers(t *testing.T) {
 func TestSoleVoterWithCorruptLogStaysOnline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, d := newCorruptNode(t, vfs.OS{})
-		s.groups.Groups = []replica.GroupStatus{{Leader: d, Replicas: []replica.ReplicaStatus{{Drive: d, Voters: []id.Drive{d}}}}}
+		s.groups.Groups = []raftgroup.GroupStatus{{Leader: d, Replicas: []raftgroup.ReplicaStatus{{Drive: d, Voters: []id.Drive{d}}}}}
 		s.opener.MarkSuspect(d, nil)
 		if time.Sleep(10 * time.Second); len(s.served) > 0 || s.opener.PendingRepairs()[d] == nil {
 			t.Errorf("reopened %d times; pending repairs: %v", len(s.served), s.opener.PendingRepairs())

@@ -18,7 +18,7 @@ import (
 	"holdfast/internal/release"
 	"holdfast/internal/testsupport/nodetest"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -57,7 +57,7 @@ type fakeGroups struct {
 	led     map[uint32]bool
 	applied uint64 // shared by all groups
 	frozen  bool   // stops the applied index from advancing
-	status  replica.Status
+	status  raftgroup.Status
 }
 
 func (g *fakeGroups) IsLeader(group uint32) bool {
@@ -76,7 +76,7 @@ func (g *fakeGroups) LeaderState(group uint32) (uint64, uint64) {
 	}
 	return 1, g.applied
 }
-func (g *fakeGroups) Status(context.Context) replica.Status { return g.status }
+func (g *fakeGroups) Status(context.Context) raftgroup.Status { return g.status }
 func (g *fakeGroups) MoveReplica(context.Context, uint32, id.Drive, id.Drive) error {
 	return errors.New("unexpected replica move")
 }
@@ -101,7 +101,7 @@ func (e *testEnv) leadAllGroups() *fakeGroups {
 	g := newGroupsLeading()
 	for n := range e.meta.Groups() + 1 {
 		g.led[n] = true
-		g.status.Groups = append(g.status.Groups, replica.GroupStatus{Group: n, Members: []replica.MemberStatus{{RaftID: 1, Drive: e.drives[1].Status().ID, Voter: true, Active: true}}})
+		g.status.Groups = append(g.status.Groups, raftgroup.GroupStatus{Group: n, Members: []raftgroup.MemberStatus{{RaftID: 1, Drive: e.drives[1].Status().ID, Voter: true, Active: true}}})
 	}
 	return g
 }

@@ -5,7 +5,7 @@ import (
 
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -31,7 +31,7 @@ func TestAbandonedDriveIsRebuiltWithoutDelay(t *testing.T) {
 		w.layout.updateDrive(d, setOffline)
 	}
 	g := newGroupsLeading(1)
-	g.status.Groups = []replica.GroupStatus{{Group: 1, Members: []replica.MemberStatus{
+	g.status.Groups = []raftgroup.GroupStatus{{Group: 1, Members: []raftgroup.MemberStatus{
 		{RaftID: 1, Drive: abandoned, Voter: true, Lost: true, Abandoned: true},
 		{RaftID: 2, Drive: offline, Voter: true},
 	}}}

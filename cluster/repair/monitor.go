@@ -12,7 +12,7 @@ import (
 	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -236,7 +236,7 @@ func (r *Repairer) warnRateLimited(d id.Drive, message string, args ...any) {
 // recovery. The shards and the remaining replicas on those drives are then rebuilt without delay.
 func (r *Repairer) markAbandonedDrives(ctx context.Context) {
 	f, seen := r.driveSet(), map[id.Drive]bool{}
-	var members []replica.MemberStatus
+	var members []raftgroup.MemberStatus
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		members = append(members, g.Members...)
 	}

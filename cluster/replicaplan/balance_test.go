@@ -19,6 +19,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -101,19 +102,19 @@ func (v leaderView) CancelMove(_ context.Context, g uint32) error {
 	return nil
 }
 
-func (v leaderView) Status(context.Context) replica.Status {
+func (v leaderView) Status(context.Context) raftgroup.Status {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	var s replica.Status
+	var s raftgroup.Status
 	for g, members := range v.members {
-		st := replica.GroupStatus{Group: uint32(g)}
+		st := raftgroup.GroupStatus{Group: uint32(g)}
 		if v.led(uint32(g)) {
 			st.Leader = members[0]
 			for i, d := range members {
-				st.Members = append(st.Members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: !v.degraded[uint32(g)] || i > 0})
+				st.Members = append(st.Members, raftgroup.MemberStatus{RaftID: uint64(i + 1), Drive: d, Voter: true, Active: !v.degraded[uint32(g)] || i > 0})
 			}
 			if d, ok := v.learner[uint32(g)]; ok {
-				st.Members = append(st.Members, replica.MemberStatus{RaftID: 100, Drive: d})
+				st.Members = append(st.Members, raftgroup.MemberStatus{RaftID: 100, Drive: d})
 			}
 		}
 		s.Groups = append(s.Groups, st)
@@ -332,11 +333,11 @@ func TestReplicaMoveNeverReducesSpread(t *testing.T) {
 		f := shardmove.NewDriveSet(w.layout.View())
 		names := w.driveIDs()
 		rng.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
-		g := replica.GroupStatus{Group: uint32(rng.IntN(17)), Leader: names[0]}
+		g := raftgroup.GroupStatus{Group: uint32(rng.IntN(17)), Leader: names[0]}
 		counts := map[id.Drive]int{}
 		for i, d := range names {
 			if counts[d] = rng.IntN(12); i < 5 {
-				g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: true, Active: true})
+				g.Members = append(g.Members, raftgroup.MemberStatus{Drive: d, Voter: true, Active: true})
 			}
 		}
 		s := newSituation(f.View, &g, 0)

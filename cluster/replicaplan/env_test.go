@@ -15,7 +15,7 @@ import (
 	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -134,7 +134,7 @@ func (e *testEnv) config() Config {
 }
 
 // newSituation returns the situation of a group whose missing members have been missing for downtime.
-func newSituation(v *cluster.View, g *replica.GroupStatus, downtime time.Duration) *situation {
+func newSituation(v *cluster.View, g *raftgroup.GroupStatus, downtime time.Duration) *situation {
 	s := &situation{drives: shardmove.NewDriveSet(v), group: g, missingFor: map[uint64]time.Duration{}, repairAfter: 15 * time.Minute, settled: true}
 	s.downtime = func(d id.Drive) time.Duration {
 		if s.drives.Alive(d) {

@@ -18,6 +18,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -143,13 +144,13 @@ func (m *Manager) poll(ctx context.Context) error {
 	key, settled := m.debouncer.Poll(drives, drives.Alive, time.Now())
 	led := m.ledGroups(ctx)
 	// Drains get the free slots first, so that they do not wait for moves that only improve the balance.
-	isDraining := func(g *replica.GroupStatus) int {
-		if slices.ContainsFunc(g.Members, func(m replica.MemberStatus) bool { return drives.Disposition(m.Drive) == shardmove.Leaving }) {
+	isDraining := func(g *raftgroup.GroupStatus) int {
+		if slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return drives.Disposition(m.Drive) == shardmove.Leaving }) {
 			return 1
 		}
 		return 0
 	}
-	slices.SortStableFunc(led, func(a, b replica.GroupStatus) int { return isDraining(&b) - isDraining(&a) })
+	slices.SortStableFunc(led, func(a, b raftgroup.GroupStatus) int { return isDraining(&b) - isDraining(&a) })
 	if settled && len(led) > 0 {
 		m.countReplicas(ctx)
 	}
@@ -193,7 +194,7 @@ func (m *Manager) poll(ctx context.Context) error {
 }
 
 // add records a group in p.
-func (p *Progress) add(drives *shardmove.DriveSet, g *replica.GroupStatus, pending bool) {
+func (p *Progress) add(drives *shardmove.DriveSet, g *raftgroup.GroupStatus, pending bool) {
 	if p.groups = append(p.groups, g.Group); pending {
 		p.LeftReplicas++
 	}
@@ -205,10 +206,10 @@ func (p *Progress) add(drives *shardmove.DriveSet, g *replica.GroupStatus, pendi
 }
 
 // ledGroups returns the status of the groups that this node leads, and updates m.groups to match.
-func (m *Manager) ledGroups(ctx context.Context) []replica.GroupStatus {
-	led := slices.DeleteFunc(m.cfg.Groups.Status(ctx).Groups, func(g replica.GroupStatus) bool { return len(g.Members) == 0 })
+func (m *Manager) ledGroups(ctx context.Context) []raftgroup.GroupStatus {
+	led := slices.DeleteFunc(m.cfg.Groups.Status(ctx).Groups, func(g raftgroup.GroupStatus) bool { return len(g.Members) == 0 })
 	maps.DeleteFunc(m.groups, func(group uint32, state *groupState) bool {
-		if slices.ContainsFunc(led, func(g replica.GroupStatus) bool { return g.Group == group }) {
+		if slices.ContainsFunc(led, func(g raftgroup.GroupStatus) bool { return g.Group == group }) {
 			return false
 		}
 		if state.run != nil {
@@ -246,7 +247,7 @@ func (m *Manager) countReplicas(ctx context.Context) {
 }
 
 // trackMissing returns how long each unavailable member has been unavailable.
-func (s *groupState) trackMissing(g *replica.GroupStatus) map[uint64]time.Duration {
+func (s *groupState) trackMissing(g *raftgroup.GroupStatus) map[uint64]time.Duration {
 	since, missingFor := map[uint64]time.Time{}, map[uint64]time.Duration{}
 	for _, m := range g.Members {
 		if m.UnavailableReason() != "" {

@@ -13,7 +13,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -22,17 +22,17 @@ import (
 func TestReplicaTargetAvoidsMemberDrives(t *testing.T) {
 	w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 7, 1)
 	drive := func(n int) id.Drive { return w.driveIDs()[n] }
-	voter := func(raftID uint64, n int) replica.MemberStatus {
-		return replica.MemberStatus{RaftID: raftID, Drive: drive(n), Voter: true}
+	voter := func(raftID uint64, n int) raftgroup.MemberStatus {
+		return raftgroup.MemberStatus{RaftID: raftID, Drive: drive(n), Voter: true}
 	}
-	rebuilding := []replica.MemberStatus{voter(1, 0), voter(2, 1), voter(3, 2), {RaftID: 4, Drive: drive(2)}}
-	twice := []replica.MemberStatus{voter(1, 0), voter(2, 1), voter(3, 1)}
+	rebuilding := []raftgroup.MemberStatus{voter(1, 0), voter(2, 1), voter(3, 2), {RaftID: 4, Drive: drive(2)}}
+	twice := []raftgroup.MemberStatus{voter(1, 0), voter(2, 1), voter(3, 1)}
 	w.layout.updateDrive(drive(0), setOffline)
 	for _, c := range []struct {
-		members []replica.MemberStatus
+		members []raftgroup.MemberStatus
 		missing int
 	}{{rebuilding, 0}, {twice, 1}} {
-		g := replica.GroupStatus{Group: 1, Members: c.members}
+		g := raftgroup.GroupStatus{Group: 1, Members: c.members}
 		if to := newSituation(w.layout.View(), &g, time.Hour).replacement(c.members[c.missing].Drive); to.IsZero() || slices.Contains(shardmove.Voters(&g), to) {
 			t.Errorf("%+v: replica %d moves to %v", c.members, c.members[c.missing].RaftID, to)
 		}
@@ -61,18 +61,18 @@ func TestMissingReplicaReplacement(t *testing.T) {
 		w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 7, 1)
 		l := w.layout
 		name := w.driveIDs()[1]
-		var members []replica.MemberStatus
+		var members []raftgroup.MemberStatus
 		for i := range 5 {
-			members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.driveIDs()[i], Voter: true, Active: i != 1 || what == heard, Lost: c.lost && i == 1})
+			members = append(members, raftgroup.MemberStatus{RaftID: uint64(i + 1), Drive: w.driveIDs()[i], Voter: true, Active: i != 1 || what == heard, Lost: c.lost && i == 1})
 		}
-		g := replica.GroupStatus{Group: 1, Members: members}
+		g := raftgroup.GroupStatus{Group: 1, Members: members}
 		l.updateDrive(name, c.change)
 		var got string
 		if m := newSituation(l.View(), &g, c.after).next(); m.isChange() {
 			got = "other"
 			if m.to == name {
 				got = "same"
-			} else if i := slices.IndexFunc(members, func(x replica.MemberStatus) bool { return x.Drive == m.to }); i >= 0 {
+			} else if i := slices.IndexFunc(members, func(x raftgroup.MemberStatus) bool { return x.Drive == m.to }); i >= 0 {
 				t.Errorf("%s: moved to drive %s, which already has a replica", what, m.to)
 			}
 		}
@@ -88,12 +88,12 @@ func TestReplicaRebuildReusesExistingLearner(t *testing.T) {
 		for _, takes := range []bool{true, false} {
 			w := newTestEnv(t, erasure.Scheme{K: 4, M: 2}, 7, 1)
 			l := w.layout
-			var members []replica.MemberStatus
+			var members []raftgroup.MemberStatus
 			for i := range 5 {
-				members = append(members, replica.MemberStatus{RaftID: uint64(i + 1), Drive: w.driveIDs()[i], Voter: true, Active: i != 1})
+				members = append(members, raftgroup.MemberStatus{RaftID: uint64(i + 1), Drive: w.driveIDs()[i], Voter: true, Active: i != 1})
 			}
 			begun := w.driveIDs()[n]
-			g := replica.GroupStatus{Group: 1, Members: append(members, replica.MemberStatus{RaftID: 6, Drive: begun})}
+			g := raftgroup.GroupStatus{Group: 1, Members: append(members, raftgroup.MemberStatus{RaftID: 6, Drive: begun})}
 			l.updateDrive(w.driveIDs()[1], setGone)
 			if !takes {
 				l.updateDrive(begun, setOffline)
@@ -115,9 +115,9 @@ func TestReplicaTargetMaximizesSpread(t *testing.T) {
 	l.view.Drives[3].Alive, l.view.Drives[8].Alive = false, false
 	f := shardmove.NewDriveSet(l.View())
 	replace := func(group uint32, voters []id.Drive, from id.Drive) id.Drive {
-		g := replica.GroupStatus{Group: group}
+		g := raftgroup.GroupStatus{Group: group}
 		for _, d := range voters {
-			g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: true})
+			g.Members = append(g.Members, raftgroup.MemberStatus{Drive: d, Voter: true})
 		}
 		return newSituation(f.View, &g, time.Hour).replacement(from)
 	}
@@ -186,7 +186,7 @@ func TestBlockedGroupMakesJobFail(t *testing.T) {
 func TestLearnerOfUnneededRepairIsRemoved(t *testing.T) {
 	m := newRoleModel(t, 1, 6, 0)
 	free := slices.IndexFunc(m.view.Drives, func(d cluster.DriveView) bool { return !slices.Contains(shardmove.Voters(&m.group), d.ID) })
-	m.group.Members = append(m.group.Members, replica.MemberStatus{Drive: m.view.Drives[free].ID, Active: true})
+	m.group.Members = append(m.group.Members, raftgroup.MemberStatus{Drive: m.view.Drives[free].ID, Active: true})
 	s := newSituation(m.view, &m.group, 0)
 	s.settled = false
 	if next := s.next(); next.action != cancelMove {

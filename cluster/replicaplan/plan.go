@@ -7,13 +7,14 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
 // situation holds everything that determines the next step of a group.
 type situation struct {
 	drives *shardmove.DriveSet
-	group  *replica.GroupStatus
+	group  *raftgroup.GroupStatus
 	// downtime returns how long a drive has been offline, and missingFor holds how long each voter
 	// has been unavailable, by Raft ID. After repairAfter, neither is expected to return.
 	downtime    func(id.Drive) time.Duration
@@ -86,7 +87,7 @@ func (s *situation) next() step {
 
 // repair returns the step that replaces or removes a dead member, if there is one.
 func (s *situation) repair() step {
-	var dead []replica.MemberStatus
+	var dead []raftgroup.MemberStatus
 	learner, _ := shardmove.Learner(s.group)
 	for _, m := range s.group.Members {
 		switch {
@@ -123,7 +124,7 @@ func (s *situation) repair() step {
 
 // missingReason returns why a member does not count toward the quorum, or "" if it does. A member
 // on a lost drive can still appear active, because a replica on a hung disk responds to heartbeats.
-func (s *situation) missingReason(m *replica.MemberStatus) string {
+func (s *situation) missingReason(m *raftgroup.MemberStatus) string {
 	if m.UnavailableReason() == "" && s.drives.Disposition(m.Drive) == shardmove.Lost {
 		return "drive was marked as lost"
 	}
@@ -131,7 +132,7 @@ func (s *situation) missingReason(m *replica.MemberStatus) string {
 }
 
 // isDead reports whether a voter is missing and is not expected to return.
-func (s *situation) isDead(m *replica.MemberStatus) bool {
+func (s *situation) isDead(m *raftgroup.MemberStatus) bool {
 	waited, v := s.missingFor[m.RaftID], s.drives.Drive(m.Drive)
 	switch {
 	case s.drives.Disposition(m.Drive) == shardmove.Lost, m.Lost:
@@ -147,7 +148,7 @@ func (s *situation) isDead(m *replica.MemberStatus) bool {
 }
 
 // canDrop reports whether the healthy voters form a quorum after m is removed.
-func (s *situation) canDrop(m replica.MemberStatus) bool {
+func (s *situation) canDrop(m raftgroup.MemberStatus) bool {
 	healthy := 0
 	for _, other := range s.group.Members {
 		if other.Voter && other.Drive != m.Drive && other.Healthy() {
@@ -215,11 +216,11 @@ func (s *situation) hasTwoVoters(d id.Drive) bool {
 }
 
 func (s *situation) hasCopy(d id.Drive) bool {
-	return slices.ContainsFunc(s.group.Members, func(m replica.MemberStatus) bool { return m.Drive == d })
+	return slices.ContainsFunc(s.group.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == d })
 }
 
 func (s *situation) isCurrentStandby(d id.Drive) bool {
-	return slices.ContainsFunc(s.group.Members, func(m replica.MemberStatus) bool { return m.Drive == d && m.IsCaughtUpStandby() })
+	return slices.ContainsFunc(s.group.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == d && m.IsCaughtUpStandby() })
 }
 
 func (s *situation) isNodeAlive(n id.Node) bool {

@@ -11,13 +11,14 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
 
 // margin returns how many more voters may fail.
 func (m *roleModel) margin() int {
-	return m.count(func(s replica.MemberStatus) bool { return s.Voter && s.Active && !s.Lost }) - len(shardmove.Voters(&m.group))/2 - 1
+	return m.count(func(s raftgroup.MemberStatus) bool { return s.Voter && s.Active && !s.Lost }) - len(shardmove.Voters(&m.group))/2 - 1
 }
 
 // setAlive changes whether a drive and its member respond.
@@ -67,7 +68,7 @@ func newRandomModel(t *testing.T, r *rand.Rand) *roleModel {
 // disturb applies a random event, unless the event would cost the group its quorum.
 func (m *roleModel) disturb(r *rand.Rand) {
 	d := &m.view.Drives[r.IntN(len(m.view.Drives))]
-	member := slices.IndexFunc(m.group.Members, func(s replica.MemberStatus) bool { return s.Drive == d.ID })
+	member := slices.IndexFunc(m.group.Members, func(s raftgroup.MemberStatus) bool { return s.Drive == d.ID })
 	mayFail := m.margin() > 0 || member < 0 || !m.group.Members[member].Voter
 	switch event := r.IntN(9); {
 	case event == 0:
@@ -87,7 +88,7 @@ func (m *roleModel) disturb(r *rand.Rand) {
 	case event == 6 && mayFail && member >= 0 && d.Alive:
 		m.group.Members[member].Lost = true
 	case event == 7 && member < 0: // a move was interrupted
-		m.group.Members = append(m.group.Members, replica.MemberStatus{Drive: d.ID, Active: d.Alive})
+		m.group.Members = append(m.group.Members, raftgroup.MemberStatus{Drive: d.ID, Active: d.Alive})
 	case event == 8:
 		m.downtime = time.Duration(r.IntN(2)) * time.Hour
 	}
@@ -135,7 +136,7 @@ func (m *roleModel) findBetterVoters() []id.Drive {
 	score := func(set []id.Drive) []int { // lower is better
 		alive, leaving := 0, 0
 		for _, d := range set {
-			lost := slices.ContainsFunc(m.group.Members, func(s replica.MemberStatus) bool { return s.Drive == d && s.Lost })
+			lost := slices.ContainsFunc(m.group.Members, func(s raftgroup.MemberStatus) bool { return s.Drive == d && s.Lost })
 			if drives.Alive(d) && (!lost || drives.Disposition(d) == shardmove.Staying) {
 				alive++
 			}
@@ -144,7 +145,7 @@ func (m *roleModel) findBetterVoters() []id.Drive {
 			}
 		}
 		margin := min(alive-len(set)/2-1, (want-1)/2)
-		if m.count(func(s replica.MemberStatus) bool { return s.Voter && !s.Healthy() }) > 0 {
+		if m.count(func(s raftgroup.MemberStatus) bool { return s.Voter && !s.Healthy() }) > 0 {
 			return []int{-margin}
 		}
 		return []int{-margin, max(0, len(set)-want), leaving}
@@ -169,7 +170,7 @@ func (m *roleModel) findBetterVoters() []id.Drive {
 // checkComplete verifies a group for which nothing is planned.
 func (m *roleModel) checkComplete(counts map[id.Drive]int, r *rand.Rand) {
 	drives := m.drives()
-	strays := m.count(func(s replica.MemberStatus) bool {
+	strays := m.count(func(s raftgroup.MemberStatus) bool {
 		return drives.Disposition(s.Drive) != shardmove.Staying || s.Lost || !s.Active && m.downtime > 0
 	})
 	if strays > 0 || drives.UsesRoles() && !drives.HasDesiredReplicas(&m.group) {

@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -19,7 +20,7 @@ import (
 type roleModel struct {
 	t        *testing.T
 	view     *cluster.View
-	group    replica.GroupStatus
+	group    raftgroup.GroupStatus
 	now      time.Time
 	downtime time.Duration // of all offline drives
 }
@@ -27,7 +28,7 @@ type roleModel struct {
 // newRoleModel returns a 4+2 cluster whose group has five voters on data drives. Node n has
 // metadata[n] metadata drives.
 func newRoleModel(t *testing.T, group uint32, dataPerNode int, metadata ...int) *roleModel {
-	m := &roleModel{t: t, view: &cluster.View{Scheme: erasure.Scheme{K: 4, M: 2}}, group: replica.GroupStatus{Group: group}, now: time.Unix(1e9, 0)}
+	m := &roleModel{t: t, view: &cluster.View{Scheme: erasure.Scheme{K: 4, M: 2}}, group: raftgroup.GroupStatus{Group: group}, now: time.Unix(1e9, 0)}
 	for n, count := range metadata {
 		node := id.Node{byte(n + 1)}
 		m.view.Nodes = append(m.view.Nodes, cluster.NodeView{ID: node, Storage: true, Alive: true})
@@ -47,9 +48,9 @@ func (m *roleModel) drives() *shardmove.DriveSet { return shardmove.NewDriveSet(
 
 func (m *roleModel) setRole(d id.Drive, role replica.Role) {
 	g := &m.group
-	g.Members = slices.DeleteFunc(g.Members, func(s replica.MemberStatus) bool { return s.Drive == d })
+	g.Members = slices.DeleteFunc(g.Members, func(s raftgroup.MemberStatus) bool { return s.Drive == d })
 	if role != replica.NoRole {
-		g.Members = append(g.Members, replica.MemberStatus{Drive: d, Voter: role == replica.Voter, Standby: role == replica.Standby, Active: true, Match: 1})
+		g.Members = append(g.Members, raftgroup.MemberStatus{Drive: d, Voter: role == replica.Voter, Standby: role == replica.Standby, Active: true, Match: 1})
 	}
 	g.Leader = shardmove.Voters(g)[0]
 }
@@ -72,7 +73,7 @@ func (m *roleModel) apply(s step) {
 	}
 }
 
-func (m *roleModel) count(match func(replica.MemberStatus) bool) (n int) {
+func (m *roleModel) count(match func(raftgroup.MemberStatus) bool) (n int) {
 	for _, s := range m.group.Members {
 		if match(s) {
 			n++
@@ -87,7 +88,7 @@ func (m *roleModel) count(match func(replica.MemberStatus) bool) (n int) {
 func (m *roleModel) converge() string {
 	m.t.Helper()
 	drives := m.drives()
-	onData := func(s replica.MemberStatus) bool { return !drives.IsMetadata(s.Drive) }
+	onData := func(s raftgroup.MemberStatus) bool { return !drives.IsMetadata(s.Drive) }
 	for steps := 0; ; steps++ {
 		step, before := m.next(), m.count(onData)
 		if step.action == nothing {
@@ -229,7 +230,7 @@ func TestSingleReplicasAreNotSpread(t *testing.T) {
 	m := newRoleModel(t, 0, 2, 0, 0, 0)
 	first := m.view.Drives[0].ID
 	for group := range uint32(17) {
-		g := replica.GroupStatus{Group: group, Members: []replica.MemberStatus{{Drive: first, Voter: true, Active: true}}}
+		g := raftgroup.GroupStatus{Group: group, Members: []raftgroup.MemberStatus{{Drive: first, Voter: true, Active: true}}}
 		s := newSituation(m.view, &g, 0)
 		s.counts = map[id.Drive]int{first: 17}
 		if next := s.next(); next.action != nothing {

@@ -10,6 +10,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -28,7 +29,7 @@ type run struct {
 
 // hasSlot reports whether another step may start. A group with an even number of voters is halfway
 // through a change, and does not wait for other groups.
-func (m *Manager) hasSlot(g *replica.GroupStatus, next step) bool {
+func (m *Manager) hasSlot(g *raftgroup.GroupStatus, next step) bool {
 	free := maxConcurrentSteps[next.priority]
 	for _, state := range m.groups {
 		if state.run != nil && state.run.priority == next.priority {

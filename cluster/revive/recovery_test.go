@@ -11,7 +11,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 var errFlush = errors.New("flush failed")
@@ -39,7 +39,7 @@ func TestReviveSucceedsOnlyWhenDurable(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			a := id.Drive{1}
 			f := &failingFlush{failures: failures}
-			f.status.Groups = []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Voters: []id.Drive{a, {8}, {9}}}}}}
+			f.status.Groups = []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Voters: []id.Drive{a, {8}, {9}}}}}}
 			r := New(Config{
 				Groups: f, ResetStartTokens: func(context.Context) error { return nil },
 				View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
@@ -66,11 +66,11 @@ func TestLossOfGroupWithGaps(t *testing.T) {
 		"iiggm": {{5}},
 		"igggm": {{5}, {2}, {3}, {4}},
 	} {
-		var g replica.GroupStatus
+		var g raftgroup.GroupStatus
 		all := []id.Drive{{1}, {2}, {3}, {4}, {5}}[:len(voters)]
 		for i, state := range voters {
 			if state != 'm' {
-				g.Replicas = append(g.Replicas, replica.ReplicaStatus{Drive: all[i], RaftID: 1, Voters: all, Gap: state == 'g'})
+				g.Replicas = append(g.Replicas, raftgroup.ReplicaStatus{Drive: all[i], RaftID: 1, Voters: all, Gap: state == 'g'})
 			}
 		}
 		if got, lost := detectQuorumLoss(&g); lost != (wantGone != nil) || !slices.Equal(got.Gone, wantGone) {

@@ -11,6 +11,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -132,7 +133,7 @@ func (r *Reviver) recordRollback(ctx context.Context) error {
 // resumeSystemGroup lets the nodes start with the recovered system group. A starting node waits for
 // that before it runs its jobs, so any rollback of the group is recorded first. The group's index
 // reveals a rollback, even if an earlier attempt was interrupted.
-func (r *Reviver) resumeSystemGroup(ctx context.Context, g *replica.GroupStatus) error {
+func (r *Reviver) resumeSystemGroup(ctx context.Context, g *raftgroup.GroupStatus) error {
 	last := g.Last
 	for _, one := range g.Replicas {
 		last = max(last, one.Last)

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -20,12 +21,12 @@ func storedCopy(kind replica.SourceKind, path string, index uint64) replica.Sour
 }
 
 func TestRestorePlanRecoversMostChanges(t *testing.T) {
-	type replicas = []replica.ReplicaStatus
-	log := func(d byte, first, last uint64, mismatched ...uint64) replica.ReplicaStatus {
-		return replica.ReplicaStatus{Drive: id.Drive{d}, RaftID: 1, Stateless: true, First: first, Last: last, LastTerm: 2, Mismatched: mismatched}
+	type replicas = []raftgroup.ReplicaStatus
+	log := func(d byte, first, last uint64, mismatched ...uint64) raftgroup.ReplicaStatus {
+		return raftgroup.ReplicaStatus{Drive: id.Drive{d}, RaftID: 1, Stateless: true, First: first, Last: last, LastTerm: 2, Mismatched: mismatched}
 	}
-	voter := func(last uint64) replica.ReplicaStatus {
-		return replica.ReplicaStatus{Drive: id.Drive{3}, RaftID: 3, Last: last, LastTerm: 2, Voters: []id.Drive{{1}, {2}, {3}}}
+	voter := func(last uint64) raftgroup.ReplicaStatus {
+		return raftgroup.ReplicaStatus{Drive: id.Drive{3}, RaftID: 3, Last: last, LastTerm: 2, Voters: []id.Drive{{1}, {2}, {3}}}
 	}
 	for _, c := range []struct {
 		name     string
@@ -43,7 +44,7 @@ func TestRestorePlanRecoversMostChanges(t *testing.T) {
 		{"a voter is as new", replicas{voter(60)}, 60, "", 0},
 		{"a voter is too old to be elected", replicas{voter(20), log(1, 40, 80), log(2, 40, 80)}, 10, "database", 1},
 	} {
-		g := &replica.GroupStatus{Replicas: c.replicas}
+		g := &raftgroup.GroupStatus{Replicas: c.replicas}
 		loss, lost := detectQuorumLoss(g)
 		plan := chooseRestore(g, loss.From, []replica.Source{storedCopy(replica.Backup, "backup", c.backup), storedCopy(replica.SetAsideDatabase, "database", 50)})
 		if !lost || (plan == nil) != (c.want == "") ||
@@ -101,9 +102,9 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeSources{sources: []replica.Source{storedCopy(replica.Backup, c.first, 50), storedCopy(replica.Backup, "valid", c.secondIndex)}}
-			f.status = replica.Status{Groups: make([]replica.GroupStatus, 1), Drives: []replica.DriveStatus{{Drive: id.Drive{1}}}}
+			f.status = raftgroup.Status{Groups: make([]raftgroup.GroupStatus, 1), Drives: []raftgroup.DriveStatus{{Drive: id.Drive{1}}}}
 			if c.unsearched {
-				f.status.Drives = append(f.status.Drives, replica.DriveStatus{Drive: id.Drive{2}})
+				f.status.Drives = append(f.status.Drives, raftgroup.DriveStatus{Drive: id.Drive{2}})
 			}
 			recorded := false
 			r := New(Config{
@@ -127,7 +128,7 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 func TestInterruptedRollbackOfSystemGroupIsRecorded(t *testing.T) {
 	for last, want := range map[uint64][]uint64{70: nil, 2*replica.RollbackIndexJump + 70: {2 * replica.RollbackIndexJump}} {
 		f := &fakeSources{}
-		f.status.Groups = []replica.GroupStatus{{Leader: id.Drive{1}, Last: last}}
+		f.status.Groups = []raftgroup.GroupStatus{{Leader: id.Drive{1}, Last: last}}
 		var recorded []uint64
 		r := New(Config{
 			Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
@@ -145,7 +146,7 @@ func TestRecoveryDoesNotGiveUpOnDamagedDrive(t *testing.T) {
 	for _, delay := range []time.Duration{0, electionTimeout / 2} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &fakeSources{sources: []replica.Source{storedCopy(replica.Backup, "valid", 50)}}
-			f.status = replica.Status{Groups: make([]replica.GroupStatus, 1), Drives: []replica.DriveStatus{{Drive: id.Drive{1}}}}
+			f.status = raftgroup.Status{Groups: make([]raftgroup.GroupStatus, 1), Drives: []raftgroup.DriveStatus{{Drive: id.Drive{1}}}}
 			r := New(Config{
 				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
 				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context, uint64) error { return nil },

@@ -9,7 +9,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // An interrupted attempt has left a replica whose decision to vote for the lost members is not yet
@@ -30,11 +30,11 @@ func TestRepeatedReviveFlushesEarlierDecision(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				a, gone := id.Drive{1}, []id.Drive{{8}, {9}}
 				f := &failingFlush{}
-				f.status.Groups = []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{
+				f.status.Groups = []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{
 					{Drive: a, RaftID: 1, Voters: append([]id.Drive{a}, gone...), VotesFor: gone},
 				}}}
 				if tc.otherLost {
-					f.status.Groups = append(f.status.Groups, replica.GroupStatus{Group: 1})
+					f.status.Groups = append(f.status.Groups, raftgroup.GroupStatus{Group: 1})
 				}
 				f.change = func(look int) {
 					if look == tc.electedAt {

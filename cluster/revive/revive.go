@@ -23,12 +23,13 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
 // Groups provides access to the cluster's metadata groups, wherever their replicas are.
 type Groups interface {
-	Status(ctx context.Context) replica.Status
+	Status(ctx context.Context) raftgroup.Status
 	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
 }
 
@@ -88,7 +89,7 @@ type LossReport struct {
 	Restoring    bool   `json:"restoring,omitempty"`
 	RestoreError string `json:"restore_error,omitempty"`
 
-	status  replica.Status
+	status  raftgroup.Status
 	online  []id.Drive
 	sources []replica.Source
 
@@ -239,11 +240,11 @@ func (r *Reviver) addMissingDrives(report *LossReport, drives []id.Drive) {
 
 // detectQuorumLoss reports whether a group has too few voters to elect a leader. If so, it also
 // returns the plan for recovering the group.
-func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
-	if !g.Leader.IsZero() || slices.ContainsFunc(g.Replicas, func(r replica.ReplicaStatus) bool { return r.Receiving }) {
+func detectQuorumLoss(g *raftgroup.GroupStatus) (LostGroup, bool) {
+	if !g.Leader.IsZero() || slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Receiving }) {
 		return LostGroup{}, false
 	}
-	var best replica.ReplicaStatus
+	var best raftgroup.ReplicaStatus
 	var vote []id.Drive
 	left, standbys := 0, 0
 	for _, one := range g.Replicas {
@@ -283,12 +284,12 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	// Other replicas may refuse to vote if they have a gap in their log. If the election needs
 	// their votes, abandon those replicas too. They are then rebuilt from the best replica.
 	blocks := func(d id.Drive) bool { return d != best.Drive && g.HasGap(d) }
-	if !replica.HasQuorum(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
+	if !raftgroup.HasQuorum(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
 		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
 	}
 	// An absent standby may have entries that the recovered group overwrites, so it must not rejoin.
 	for _, d := range best.Standbys {
-		if !slices.ContainsFunc(g.Replicas, func(r replica.ReplicaStatus) bool { return r.Drive == d && r.HasState() }) {
+		if !slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Drive == d && r.HasState() }) {
 			gone = append(gone, d)
 		}
 	}
@@ -298,11 +299,11 @@ func detectQuorumLoss(g *replica.GroupStatus) (LostGroup, bool) {
 	}, true
 }
 
-func isStandby(r *replica.ReplicaStatus) bool { return slices.Contains(r.Standbys, r.Drive) }
+func isStandby(r *raftgroup.ReplicaStatus) bool { return slices.Contains(r.Standbys, r.Drive) }
 
 // isBetterSource reports whether a group should be recovered from a rather than from b. It prefers
 // the newer log, then a voter, and breaks the remaining ties deterministically.
-func isBetterSource(a, b *replica.ReplicaStatus) bool {
+func isBetterSource(a, b *raftgroup.ReplicaStatus) bool {
 	switch {
 	case a.NewerThan(b) || b.NewerThan(a):
 		return a.NewerThan(b)

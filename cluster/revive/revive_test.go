@@ -9,18 +9,19 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
 // fakeGroups implements Groups. A group gets a leader after its quorum has been forced three times.
 type fakeGroups struct {
-	status      replica.Status
+	status      raftgroup.Status
 	forcedFrom  map[uint32][]id.Drive
 	statusCalls int
 	change      func(look int) // optional hook that runs before each Status call
 }
 
-func (g *fakeGroups) Status(context.Context) replica.Status {
+func (g *fakeGroups) Status(context.Context) raftgroup.Status {
 	if g.statusCalls++; g.change != nil {
 		g.change(g.statusCalls)
 	}
@@ -39,21 +40,21 @@ func (g *fakeGroups) ForceQuorum(_ context.Context, group uint32, drive id.Drive
 // single replica. Forcing two replicas would produce two leaders.
 func TestReviveUsesOneReplicaPerLostGroup(t *testing.T) {
 	a, b, c, gone, away := id.Drive{1}, id.Drive{2}, id.Drive{3}, id.Drive{8}, id.Drive{9}
-	has := func(d id.Drive, last uint64, voters ...id.Drive) replica.ReplicaStatus {
-		return replica.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: voters}
+	has := func(d id.Drive, last uint64, voters ...id.Drive) raftgroup.ReplicaStatus {
+		return raftgroup.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: voters}
 	}
-	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: replica.Status{
-		Drives: []replica.DriveStatus{{Drive: a}, {Drive: b}, {Drive: c}, {Drive: away, Out: "an I/O error"}},
-		Groups: []replica.GroupStatus{
+	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: raftgroup.Status{
+		Drives: []raftgroup.DriveStatus{{Drive: a}, {Drive: b}, {Drive: c}, {Drive: away, Out: "an I/O error"}},
+		Groups: []raftgroup.GroupStatus{
 			{Group: 0, Leader: a},
 			// election in progress
-			{Group: 1, Replicas: []replica.ReplicaStatus{has(a, 5, a, b, gone), has(b, 5, a, b, gone)}},
+			{Group: 1, Replicas: []raftgroup.ReplicaStatus{has(a, 5, a, b, gone), has(b, 5, a, b, gone)}},
 			// b is a learner
-			{Group: 2, Replicas: []replica.ReplicaStatus{has(b, 9, a, gone, away), has(a, 7, a, gone, away)}},
+			{Group: 2, Replicas: []raftgroup.ReplicaStatus{has(b, 9, a, gone, away), has(a, 7, a, gone, away)}},
 			// equally up to date
-			{Group: 3, Replicas: []replica.ReplicaStatus{has(b, 7, b, c, gone, away, id.Drive{7}), has(c, 7, b, c, gone, away, id.Drive{7})}},
+			{Group: 3, Replicas: []raftgroup.ReplicaStatus{has(b, 7, b, c, gone, away, id.Drive{7}), has(c, 7, b, c, gone, away, id.Drive{7})}},
 			// runs release 0.2.0
-			{Group: 4, Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Last: 5}}},
+			{Group: 4, Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Last: 5}}},
 			{Group: 5},
 		},
 	}}
@@ -94,16 +95,16 @@ func TestReviveUsesOneReplicaPerLostGroup(t *testing.T) {
 // chosen for recovery.
 func TestReviveAbortsIfDriveReturns(t *testing.T) {
 	a, b := id.Drive{1}, id.Drive{2}
-	has := func(d id.Drive, last uint64) replica.ReplicaStatus {
-		return replica.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: []id.Drive{a, b, {3}, {4}, {5}}}
+	has := func(d id.Drive, last uint64) raftgroup.ReplicaStatus {
+		return raftgroup.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: []id.Drive{a, b, {3}, {4}, {5}}}
 	}
-	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: replica.Status{
-		Drives: []replica.DriveStatus{{Drive: a}},
-		Groups: []replica.GroupStatus{{Group: 0, Replicas: []replica.ReplicaStatus{has(a, 5)}}},
+	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: raftgroup.Status{
+		Drives: []raftgroup.DriveStatus{{Drive: a}},
+		Groups: []raftgroup.GroupStatus{{Group: 0, Replicas: []raftgroup.ReplicaStatus{has(a, 5)}}},
 	}}
 	g.change = func(look int) {
 		if look == 3 { // call 1 generated the code, and call 2 verified it
-			g.status.Drives = append(g.status.Drives, replica.DriveStatus{Drive: b})
+			g.status.Drives = append(g.status.Drives, raftgroup.DriveStatus{Drive: b})
 			g.status.Groups[0].Replicas = append(g.status.Groups[0].Replicas, has(b, 9))
 		}
 	}
@@ -129,9 +130,9 @@ func TestReviveAbortsIfDriveReturns(t *testing.T) {
 // keeps failing.
 func TestReviveTimeoutIncludesCause(t *testing.T) {
 	a := id.Drive{1}
-	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: replica.Status{
-		Drives: []replica.DriveStatus{{Drive: a}},
-		Groups: []replica.GroupStatus{{Replicas: []replica.ReplicaStatus{{Drive: a, RaftID: 1, Last: 1, LastTerm: 1, Voters: []id.Drive{a, {8}, {9}}}}}},
+	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: raftgroup.Status{
+		Drives: []raftgroup.DriveStatus{{Drive: a}},
+		Groups: []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Last: 1, LastTerm: 1, Voters: []id.Drive{a, {8}, {9}}}}}},
 	}}
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return replica.ErrOverloaded }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -73,7 +74,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 // chooseRestore returns the plan that recovers the most changes, or nil if there is none. survivor
 // is the drive of the best running replica with state, if any. A plan must recover more than
 // that replica has.
-func chooseRestore(g *replica.GroupStatus, survivor id.Drive, sources []replica.Source) *Restore {
+func chooseRestore(g *raftgroup.GroupStatus, survivor id.Drive, sources []replica.Source) *Restore {
 	var request replica.RestoreRequest
 	var running Restore
 	for _, one := range g.Replicas {
@@ -95,7 +96,7 @@ func chooseRestore(g *replica.GroupStatus, survivor id.Drive, sources []replica.
 		if request.Source = s; s.Error != "" {
 			continue
 		}
-		if !slices.ContainsFunc(g.Replicas, func(r replica.ReplicaStatus) bool { return r.Drive == s.Drive && isIntactMember(&r) }) {
+		if !slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Drive == s.Drive && isIntactMember(&r) }) {
 			plans = append(plans, &Restore{Source: s, Rollback: true, request: request, term: s.Term, index: s.Index})
 		}
 		for _, one := range g.Replicas {
@@ -113,11 +114,11 @@ func chooseRestore(g *replica.GroupStatus, survivor id.Drive, sources []replica.
 	return slices.MaxFunc(plans, comparePlans)
 }
 
-func isIntactMember(r *replica.ReplicaStatus) bool {
+func isIntactMember(r *raftgroup.ReplicaStatus) bool {
 	return r.HasState() && (slices.Contains(r.Voters, r.Drive) || isStandby(r))
 }
 
-func logContinuesFrom(r *replica.ReplicaStatus, s *replica.Source) bool {
+func logContinuesFrom(r *raftgroup.ReplicaStatus, s *replica.Source) bool {
 	return r.Stateless && r.First <= s.Index+1 && s.Index <= r.Last && s.Term <= r.LastTerm && !slices.Contains(r.Mismatched, s.Index)
 }
 

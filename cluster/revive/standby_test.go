@@ -5,15 +5,15 @@ import (
 	"testing"
 
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 func TestRecoveryPlanUsesNewestOfVotersAndStandbys(t *testing.T) {
 	v1, v2, v3, s1, s2 := id.Drive{5}, id.Drive{6}, id.Drive{7}, id.Drive{1}, id.Drive{2}
-	has := func(d id.Drive, last uint64, voters ...id.Drive) replica.ReplicaStatus {
-		return replica.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: voters, Standbys: []id.Drive{s1, s2}}
+	has := func(d id.Drive, last uint64, voters ...id.Drive) raftgroup.ReplicaStatus {
+		return raftgroup.ReplicaStatus{Drive: d, RaftID: 1, Last: last, LastTerm: 1, Voters: voters, Standbys: []id.Drive{s1, s2}}
 	}
-	type replicas = []replica.ReplicaStatus
+	type replicas = []raftgroup.ReplicaStatus
 	for _, c := range []struct {
 		name     string
 		replicas replicas
@@ -27,7 +27,7 @@ func TestRecoveryPlanUsesNewestOfVotersAndStandbys(t *testing.T) {
 		{"a voter is as new", replicas{has(s1, 5, v1, v2, v3), has(v1, 5, v1, v2, v3), has(s2, 5, v1, v2, v3)}, v1, []id.Drive{v2, v3}},
 		{"the voters have a quorum", replicas{has(v1, 4, v1, v2, v3), has(v2, 4, v1, v2, v3), has(s1, 5, v1, v2, v3)}, id.Drive{}, nil},
 	} {
-		plan, lost := detectQuorumLoss(&replica.GroupStatus{Replicas: c.replicas})
+		plan, lost := detectQuorumLoss(&raftgroup.GroupStatus{Replicas: c.replicas})
 		if lost == c.from.IsZero() || plan.From != c.from || !slices.Equal(plan.Gone, c.gone) || plan.FromStandby != (c.from == s1 || c.from == s2) {
 			t.Errorf("%s: lost = %t, plan = %+v", c.name, lost, plan)
 		}

@@ -6,7 +6,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // Groups provides access to the metadata groups hosted on this node.
@@ -14,7 +14,7 @@ type Groups interface {
 	// IsLeader reports whether this node is the leader of the group.
 	IsLeader(group uint32) bool
 	// Status returns the status of the groups that this node leads.
-	Status(ctx context.Context) replica.Status
+	Status(ctx context.Context) raftgroup.Status
 }
 
 // LedGroups returns the groups in the range [first, last] that this node leads.
@@ -28,7 +28,7 @@ func LedGroups(groups Groups, first, last uint32) (led []uint32) {
 }
 
 // MembersByGroup returns the drives of each group's members, as reported by the group's leader.
-func MembersByGroup(groups []replica.GroupStatus) map[uint32][]id.Drive {
+func MembersByGroup(groups []raftgroup.GroupStatus) map[uint32][]id.Drive {
 	members := map[uint32][]id.Drive{}
 	for _, g := range groups {
 		for _, m := range g.Members {
@@ -53,7 +53,7 @@ func HasReplica(members map[uint32][]id.Drive, numGroups uint32, d id.Drive) (bo
 }
 
 // Voters returns the drives of the group's voting members.
-func Voters(g *replica.GroupStatus) (drives []id.Drive) {
+func Voters(g *raftgroup.GroupStatus) (drives []id.Drive) {
 	for _, m := range g.Members {
 		if m.Voter {
 			drives = append(drives, m.Drive)
@@ -65,8 +65,8 @@ func Voters(g *replica.GroupStatus) (drives []id.Drive) {
 // Learner returns the drive of the group's learner, if there is one. A learner is the target of a
 // move that is in progress or was interrupted, for example by a leader change. Standbys are not
 // included.
-func Learner(g *replica.GroupStatus) (d id.Drive, ok bool) {
-	i := slices.IndexFunc(g.Members, func(m replica.MemberStatus) bool { return !m.Voter && !m.Standby })
+func Learner(g *raftgroup.GroupStatus) (d id.Drive, ok bool) {
+	i := slices.IndexFunc(g.Members, func(m raftgroup.MemberStatus) bool { return !m.Voter && !m.Standby })
 	if i < 0 {
 		return d, false
 	}

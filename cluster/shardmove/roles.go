@@ -8,6 +8,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -70,7 +71,7 @@ func (s *DriveSet) DesiredReplicaCounts() (voters, dataCopies int) {
 
 // HasDesiredReplicas reports whether a group has as many voters and standbys as
 // DesiredReplicaCounts calls for.
-func (s *DriveSet) HasDesiredReplicas(g *replica.GroupStatus) bool {
+func (s *DriveSet) HasDesiredReplicas(g *raftgroup.GroupStatus) bool {
 	voters, dataCopies := s.DesiredReplicaCounts()
 	onData := len(slices.DeleteFunc(Voters(g), s.IsMetadata))
 	return len(Voters(g)) == voters && len(Standbys(g)) == max(0, dataCopies-onData)
@@ -105,7 +106,7 @@ func (s *DriveSet) hasOneNode() bool {
 
 // PlanRoles returns the drives for the voters and standbys of a group; see placement.Roles. It
 // considers only the drives for which eligible returns true.
-func (s *DriveSet) PlanRoles(g *replica.GroupStatus, numVoters, dataCopies int, eligible func(id.Drive) bool) (voters, standbys []id.Drive) {
+func (s *DriveSet) PlanRoles(g *raftgroup.GroupStatus, numVoters, dataCopies int, eligible func(id.Drive) bool) (voters, standbys []id.Drive) {
 	data, metadata := s.Candidates(eligible), s.View.MetadataCandidates()
 	for i := range metadata {
 		metadata[i].Healthy = eligible(metadata[i].ID)
@@ -127,7 +128,7 @@ func (s *DriveSet) PlanRoles(g *replica.GroupStatus, numVoters, dataCopies int, 
 }
 
 // Standbys returns the drives of the group's standbys.
-func Standbys(g *replica.GroupStatus) (drives []id.Drive) {
+func Standbys(g *raftgroup.GroupStatus) (drives []id.Drive) {
 	for _, m := range g.Members {
 		if m.Standby {
 			drives = append(drives, m.Drive)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"math"
 	"time"
+
+	"holdfast/meta/raftstate"
 )
 
 // Retention for absent members. While a member is offline, every replica of its group keeps the
@@ -33,24 +35,24 @@ type absence struct {
 // true, it gives up on all absent members.
 func (l *loop) trackAbsences(r *replica, stateBytes int64, logIsLarge bool) {
 	var next map[uint64]absence
-	for raftID, drive := range r.config.members {
+	for raftID, drive := range r.config.Members {
 		a, known := r.absences[raftID]
 		switch offline := l.cfg.IsOffline != nil && l.cfg.IsOffline(drive) || r.isLeader() && !l.isActive(r, raftID); {
 		case raftID == r.id:
 			continue
 		case offline:
 			if !known || a.returned && a.givenUp {
-				a = absence{index: r.st.base.index, appended: r.st.appended}
+				a = absence{index: r.st.Base.Index, appended: r.st.Appended}
 			}
 			a.lastTick, a.returned = l.tick, false
 		case !known || l.tick-a.lastTick > catchUpTicks || r.isLeader() && l.leaderView(r).isCaughtUp(raftID):
 			continue
-		case !a.returned && r.st.lastIndex()-a.index <= l.cfg.KeepEntries: // it has missed nothing that is not kept anyway
+		case !a.returned && r.st.Last()-a.index <= l.cfg.KeepEntries: // it has missed nothing that is not kept anyway
 			continue
 		default:
 			a.returned = true
 		}
-		missed := r.st.appended - a.appended
+		missed := r.st.Appended - a.appended
 		a.givenUp = a.givenUp || logIsLarge || missed > min(stateBytes/missedBytesDivisor, cmp.Or(l.cfg.MaxMissedBytes, math.MaxInt64))
 		if next == nil {
 			next = map[uint64]absence{}
@@ -85,5 +87,5 @@ func (d *DriveHandle) rangeBytes(rangeID uint64) (low, high int64) {
 	if d.PrefixBytes == nil {
 		return 0, 0
 	}
-	return d.PrefixBytes(rangePrefix(rangeID))
+	return d.PrefixBytes(raftstate.RangePrefix(rangeID))
 }

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/client"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -332,16 +333,16 @@ func TestLostLearnerIsReplaced(t *testing.T) {
 		}
 		// lets the move be canceled before the learner has any entries
 		fresh.Disk.SyncTime = func() time.Duration { return 700 * time.Millisecond }
-		learner := func(is func(m *replica.MemberStatus) bool) bool {
-			return slices.ContainsFunc(h.Status(t.Context()).Groups[1].Members, func(m replica.MemberStatus) bool { return m.Drive == fresh.ID && !m.Voter && is(&m) })
+		learner := func(is func(m *raftgroup.MemberStatus) bool) bool {
+			return slices.ContainsFunc(h.Status(t.Context()).Groups[1].Members, func(m raftgroup.MemberStatus) bool { return m.Drive == fresh.ID && !m.Voter && is(&m) })
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() { _ = h.MoveReplica(ctx, 1, old, fresh.ID) }()
-		for !learner(func(*replica.MemberStatus) bool { return true }) {
+		for !learner(func(*raftgroup.MemberStatus) bool { return true }) {
 			time.Sleep(time.Millisecond)
 		}
 		cancel()
-		for !learner(func(m *replica.MemberStatus) bool { return m.Match > 0 }) {
+		for !learner(func(m *raftgroup.MemberStatus) bool { return m.Match > 0 }) {
 			time.Sleep(time.Millisecond)
 		}
 		mustRemove(t, h, fresh)

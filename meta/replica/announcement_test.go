@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // A follower that has not learned of a membership change may need the vote of a removed member, so
@@ -25,7 +25,7 @@ func TestFollowersAreNotReadyUntilChangeIsAnnounced(t *testing.T) {
 
 		// Poll faster than a message travels, to see the change before any follower does.
 		status, deadline := s.groupStatus(1), time.Now().Add(time.Minute)
-		for slices.ContainsFunc(status.Members, func(m replica.MemberStatus) bool { return m.Drive == from }) {
+		for slices.ContainsFunc(status.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == from }) {
 			if time.Now().After(deadline) {
 				t.Fatal("the replica did not move")
 			}
@@ -41,7 +41,7 @@ func TestFollowersAreNotReadyUntilChangeIsAnnounced(t *testing.T) {
 			t.Fatal(err)
 		}
 		s.waitUntil("all members are ready", time.Minute, func() bool {
-			return !slices.ContainsFunc(s.groupStatus(1).Members, func(m replica.MemberStatus) bool { return !m.Ready() })
+			return !slices.ContainsFunc(s.groupStatus(1).Members, func(m raftgroup.MemberStatus) bool { return !m.Ready() })
 		})
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"holdfast/meta/history"
+	"holdfast/meta/raftlog"
 	"holdfast/node/drive/log"
 )
 
@@ -15,7 +17,7 @@ type appendBatch struct {
 	submitTick uint64 // tick at which the batch was submitted to the log
 	startTick  uint64 // tick at which the batch was started
 	urgent     bool   // whether the record holds anything but entries that standbys may delay
-	record     recordWriter
+	record     raftlog.RecordWriter
 	replicas   []*replica // replicas that have a section in the record
 	entries    []batchEntry
 	remote     sendBuffer // messages to other drives, sent from the log's goroutine
@@ -32,7 +34,7 @@ type appendBatch struct {
 // batchEntry holds the offset of an entry within a record.
 type batchEntry struct {
 	r      *replica
-	id     entryID
+	id     history.EntryID
 	offset uint32
 }
 
@@ -54,7 +56,7 @@ func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 		l.startInstall(r, msg)
 		return
 	}
-	if len(msg.GetEntries()) == 0 && r.hard.term == r.persisted.term && r.hard.vote == r.persisted.vote {
+	if len(msg.GetEntries()) == 0 && r.hard.Term == r.persisted.Term && r.hard.Vote == r.persisted.Vote {
 		l.respondWhenDurable(r, msg.GetResponses())
 		return
 	}
@@ -64,17 +66,17 @@ func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 // writeStorageMessage adds a storage message to the current batch, or to several batches if the
 // message has many entries. The message's responses are delivered when the last batch is durable.
 // If base is not nil, the replica's log is reset to start after the base entry.
-func (l *loop) writeStorageMessage(r *replica, m *pb.Message, base *entryID) {
-	s := section{flags: hasHard, group: r.group, raftID: r.id, hard: r.hard}
+func (l *loop) writeStorageMessage(r *replica, m *pb.Message, base *history.EntryID) {
+	s := raftlog.Section{Flags: raftlog.HasHard, Group: r.group, RaftID: r.id, Hard: r.hard}
 	if base != nil {
-		r.baseConfig = r.config.encode()
-		s.flags |= hasBase | hasConfig
-		s.base, s.config = *base, r.baseConfig
-		r.st.reset(*base)
+		r.baseConfig = r.config.Encode()
+		s.Flags |= raftlog.HasBase | raftlog.HasConfig
+		s.Base, s.Config = *base, r.baseConfig
+		r.st.Reset(*base)
 	}
 	entries := m.GetEntries()
 	if len(entries) > 0 {
-		if err := r.st.append(entries); err != nil {
+		if err := r.st.Append(entries); err != nil {
 			panic(err) // Raft only appends contiguous entries
 		}
 		r.assignIndexes(entries, &l.host.commands)
@@ -84,18 +86,18 @@ func (l *loop) writeStorageMessage(r *replica, m *pb.Message, base *entryID) {
 	for _, resp := range m.GetResponses() {
 		l.respondAfterBatch(b, r, resp)
 	}
-	if b.record.size >= maxRecordBytes {
+	if b.record.Size >= raftlog.MaxRecordBytes {
 		l.submitBatch()
 	}
 }
 
 // writeSection writes a section and its entries, using as many records as needed. It does not
 // submit the last record.
-func (l *loop) writeSection(r *replica, s *section, entries []*pb.Entry) {
+func (l *loop) writeSection(r *replica, s *raftlog.Section, entries []*pb.Entry) {
 	r.persisted = r.hard
 	for {
 		entries = entries[l.writePartialSection(r, s, entries):]
-		s.flags = hasHard
+		s.Flags = raftlog.HasHard
 		if len(entries) == 0 {
 			return
 		}
@@ -105,17 +107,17 @@ func (l *loop) writeSection(r *replica, s *section, entries []*pb.Entry) {
 
 // writePartialSection writes a section with as many entries as fit in the current record, and
 // returns the number written.
-func (l *loop) writePartialSection(r *replica, s *section, entries []*pb.Entry) int {
+func (l *loop) writePartialSection(r *replica, s *raftlog.Section, entries []*pb.Entry) int {
 	b := l.currentBatch()
-	n, size := 0, b.record.size
-	for n < len(entries) && (n == 0 || size < maxRecordBytes) {
-		size += sectionHeaderLen + entryHeaderLen + len(entries[n].GetData())
+	n, size := 0, b.record.Size
+	for n < len(entries) && (n == 0 || size < raftlog.MaxRecordBytes) {
+		size += raftlog.SectionHeaderLen + raftlog.EntryHeaderLen + len(entries[n].GetData())
 		n++
 	}
 	b.urgent = b.urgent || !r.canDelayWrite(entries[:n])
-	b.record.beginSection(s, n)
+	b.record.BeginSection(s, n)
 	for _, e := range entries[:n] {
-		b.entries = append(b.entries, batchEntry{r, entryID{e.GetIndex(), e.GetTerm()}, b.record.writeEntry(e)})
+		b.entries = append(b.entries, batchEntry{r, history.EntryID{Index: e.GetIndex(), Term: e.GetTerm()}, b.record.WriteEntry(e)})
 	}
 	b.replicas = append(b.replicas, r)
 	r.lastSeq = b.seq
@@ -179,7 +181,7 @@ func (l *loop) currentBatch() *appendBatch {
 			l.batch, l.free = l.free[n-1], l.free[:n-1]
 		} else {
 			l.batch = new(appendBatch)
-			l.batch.record.reset()
+			l.batch.record.Reset()
 		}
 		l.seq++
 		l.batch.seq, l.batch.startTick, l.batch.urgent = l.seq, l.tick, false
@@ -196,7 +198,7 @@ func (l *loop) submitBatch() {
 	}
 	l.batch, b.submitTick = nil, l.tick
 	l.inflight = append(l.inflight, b)
-	l.log.Append(kindSections, b.record.finish(), func(pos log.Pos, err error) {
+	l.log.Append(raftlog.KindSections, b.record.Finish(), func(pos log.Pos, err error) {
 		b.pos, b.err = pos, err
 		if err == nil && !l.exited.Load() {
 			b.remote.flush(l.host.transport)
@@ -235,11 +237,11 @@ func (l *loop) onBatchWritten(b *appendBatch) error {
 // recordPositions stores the log position of the batch in the storage of each replica.
 func (b *appendBatch) recordPositions() {
 	for _, e := range b.entries {
-		e.r.st.setPosition(e.id, b.pos, e.offset)
+		e.r.st.SetPosition(e.id, b.pos, e.offset)
 	}
 	for _, r := range b.replicas {
-		r.st.hardPos = b.pos // every section includes the hard state
-		r.st.trimCache()
+		r.st.HardPos = b.pos // every section includes the hard state
+		r.st.TrimCache()
 	}
 }
 
@@ -247,7 +249,7 @@ func (b *appendBatch) recordPositions() {
 const maxFreeBatches = 8
 
 func (b *appendBatch) recycle() {
-	b.record.reset()
+	b.record.Reset()
 	b.replicas, b.entries, b.responses, b.applyJobs = clearForReuse(b.replicas), clearForReuse(b.entries), clearForReuse(b.responses), clearForReuse(b.applyJobs)
 	b.pos, b.err, b.hasAllTombstones = log.Pos{}, nil, false
 }

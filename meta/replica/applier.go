@@ -11,13 +11,16 @@ import (
 
 	"holdfast/internal/wait"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
 // applier applies the committed entries of all replicas on a drive, in order, on one goroutine.
 type applier struct {
 	l     *loop
-	kv    KV
+	kv    raftstate.KV
 	mu    sync.Mutex
 	queue []applyJob
 	spare []applyJob
@@ -26,7 +29,7 @@ type applier struct {
 
 	results []*metapb.Result // results of the current transaction
 	sampled []deletion
-	shared  sharedEffects
+	shared  raftstate.SharedEffects
 }
 
 // applyJob is a unit of work for the applier. It usually holds either a snapshot to install or the
@@ -34,8 +37,8 @@ type applier struct {
 type applyJob struct {
 	r         *replica
 	entries   []*pb.Entry
-	configs   map[uint64]*groupConfig // new configurations, keyed by entry index
-	proposals []*proposal             // parallel to entries, or nil
+	configs   map[uint64]*raftgroup.Config // new configurations, keyed by entry index
+	proposals []*proposal                  // parallel to entries, or nil
 	responses []*pb.Message
 	install   *installJob
 	drop      bool         // delete the replica from the KV
@@ -129,7 +132,7 @@ func (a *applier) runJobs(jobs []applyJob) (err error) {
 		n := 1
 		switch j := &jobs[0]; {
 		case j.drop:
-			a.shared.discard(j.r.group)
+			a.shared.Discard(j.r.group)
 			err = a.deleteState(j.r)
 		case j.forced != nil:
 			err = a.storeLostMembers(j)
@@ -158,7 +161,7 @@ func (a *applier) applyJobs(jobs []applyJob) error {
 			continue
 		}
 		done, err := a.applyInTxn(jobs, limit)
-		if errors.Is(err, ErrTxnTooBig) && done > 0 {
+		if errors.Is(err, raftstate.ErrTxnTooBig) && done > 0 {
 			limit = done
 			continue
 		}
@@ -186,7 +189,7 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 		txn.Discard()
 		for i := range jobs {
 			if !committed {
-				jobs[i].r.values.reset()
+				jobs[i].r.values.Reset()
 			}
 		}
 	}()
@@ -197,14 +200,14 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 		if n >= maxEntries || written > maxTxnBytes || j.r.broken {
 			break
 		}
-		s := &rangeStore{txn: txn, prefix: rangePrefix(j.r.rangeID.Load()), cache: &j.r.values}
+		s := &raftstate.RangeStore{Txn: txn, Prefix: raftstate.RangePrefix(j.r.rangeID.Load()), Cache: &j.r.values}
 		k := j.next
-		for k < len(j.entries) && n < maxEntries && (k == j.next || written+s.written <= maxTxnBytes) {
+		for k < len(j.entries) && n < maxEntries && (k == j.next || written+s.Written <= maxTxnBytes) {
 			res, err := a.applyEntry(s, j, j.entries[k])
 			if err != nil {
 				// Commit the preceding entries first, then retry this one separately.
-				if n > 0 && (errors.Is(err, ErrTxnTooBig) || txn.Err() == nil) {
-					return n, ErrTxnTooBig
+				if n > 0 && (errors.Is(err, raftstate.ErrTxnTooBig) || txn.Err() == nil) {
+					return n, raftstate.ErrTxnTooBig
 				}
 				if txn.Err() != nil || !errors.Is(err, fsm.ErrCorrupt) && !errors.Is(err, fsm.ErrUnsupportedLevel) {
 					return 0, err // a storage error fails the whole drive
@@ -218,14 +221,14 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 			n++
 		}
 		last := j.entries[k-1]
-		if err := saveApplied(txn, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()}); err != nil {
-			if errors.Is(err, ErrTxnTooBig) && n > 1 {
+		if err := raftstate.SaveApplied(txn, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}); err != nil {
+			if errors.Is(err, raftstate.ErrTxnTooBig) && n > 1 {
 				return n - 1, err
 			}
 			return 0, err
 		}
-		written += s.written + writeOverhead
-		j.end, j.posted = k, s.posted
+		written += s.Written + raftstate.WriteOverhead
+		j.end, j.posted = k, s.Posted
 		started++
 	}
 	if err := txn.Commit(); err != nil {
@@ -266,7 +269,7 @@ func (a *applier) publishResults(jobs []applyJob) {
 
 // applyEntry runs the state machine on one entry. It converts a panic into an error, so that only
 // the affected replica stops. Otherwise the same entry would crash the process after every restart.
-func (a *applier) applyEntry(s *rangeStore, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
+func (a *applier) applyEntry(s *raftstate.RangeStore, j *applyJob, e *pb.Entry) (res *metapb.Result, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("%w: the state machine panicked: %v\n%s", fsm.ErrCorrupt, p, debug.Stack())
@@ -277,22 +280,22 @@ func (a *applier) applyEntry(s *rangeStore, j *applyJob, e *pb.Entry) (res *meta
 		if c == nil {
 			return nil, nil
 		}
-		return &metapb.Result{}, saveConfig(s.txn, j.r.group, kvState{
-			raftID: j.r.id, rangeID: j.r.rangeID.Load(), installed: j.r.installed, config: c,
+		return &metapb.Result{}, raftstate.SaveConfig(s.Txn, j.r.group, raftstate.State{
+			RaftID: j.r.id, RangeID: j.r.rangeID.Load(), Installed: j.r.installed, Config: c,
 		})
 	}
 	if len(e.GetData()) == 0 {
 		return nil, nil
 	}
-	c, err := a.l.host.commands.get(j.r.group, e)
+	c, err := a.l.host.commands.Get(j.r.group, e)
 	if err != nil {
 		return nil, err
 	}
-	a.shared.load(c, e.GetData())
-	if res, err = c.applyTo(s, a.l.cfg.Apply); err == nil {
-		a.shared.publish(c, e.GetData())
-		j.r.deleted.Observe(c.cmd, res)
-		a.sampleDeletion(j.r, c.cmd)
+	a.shared.Load(c, e.GetData())
+	if res, err = c.ApplyTo(s, a.l.cfg.Apply); err == nil {
+		a.shared.Publish(c, e.GetData())
+		j.r.deleted.Observe(c.Cmd, res)
+		a.sampleDeletion(j.r, c.Cmd)
 	}
 	return res, err
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"holdfast/meta/backup"
+	"holdfast/meta/raftstate"
 )
 
 // Export passes a snapshot of a group to write, which must fill in the header's cluster ID. The
@@ -30,23 +31,23 @@ func (h *Host) Export(ctx context.Context, group uint32, write func(context.Cont
 	defer context.AfterFunc(l.ctx, func() { cancel(ErrClosed) })()
 	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
-	st, err := loadState(txn, group)
+	st, err := raftstate.Load(txn, group)
 	if err != nil {
 		return err
 	}
-	if st == nil || st.raftID != lead.r.id || l.runningReplica(group) != lead.r {
+	if st == nil || st.RaftID != lead.r.id || l.runningReplica(group) != lead.r {
 		return fmt.Errorf("replica: group %d has no state on drive %s", group, l.drive.ID)
 	}
-	prefix := rangePrefix(st.rangeID)
+	prefix := raftstate.RangePrefix(st.RangeID)
 	it := txn.Iterate(prefix)
 	defer it.Close()
 	it.Seek(prefix)
-	var w chunkWriter
-	header := backup.Header{Group: group, Time: started, Index: st.applied.index, Term: st.applied.term, Config: st.config.encode()}
+	var w raftstate.ChunkWriter
+	header := backup.Header{Group: group, Time: started, Index: st.Applied.Index, Term: st.Applied.Term, Config: st.Config.Encode()}
 	return write(ctx, header, func() ([]byte, error) {
 		if err := context.Cause(ctx); err != nil {
 			return nil, err
 		}
-		return w.next(it, txn, l.cfg.ChunkBytes)
+		return w.Next(it, txn, l.cfg.ChunkBytes)
 	})
 }

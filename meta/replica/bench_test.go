@@ -17,6 +17,7 @@ import (
 	"holdfast/meta"
 	"holdfast/meta/client"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/meta/store"
 	"holdfast/node/drive"
@@ -55,13 +56,13 @@ func newDriveHandle(d *drive.Drive) replica.DriveHandle {
 	return replica.DriveHandle{
 		ID: d.ID(), KV: store.New(d.KV(), d.FlushedVersion),
 		SaveSummary: d.SetRaftSummary,
-		ResumeLog: func(accept func([]byte) error) replica.Log {
+		ResumeLog: func(accept func([]byte) error) raftlog.Log {
 			if l := d.ResumeRaftLog(accept); l != nil {
 				return l
 			}
 			return nil
 		},
-		OpenLog: func(replay replica.Replay) (replica.Log, error) {
+		OpenLog: func(replay raftlog.Replay) (raftlog.Log, error) {
 			l, err := d.OpenRaftLog(func(p log.Pos, kind uint8, payload []byte) error { return replay(p, kind, payload) })
 			if err != nil {
 				return nil, err

@@ -6,6 +6,9 @@ import (
 	"slices"
 
 	"holdfast/internal/id"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 	"holdfast/node/drive/log"
 )
 
@@ -62,7 +65,7 @@ func (b *Bootstrap) writeRecords(drives []*openedDrive) error {
 		return nil
 	}
 	for _, o := range drives {
-		if len(o.rec.groups) > 0 {
+		if len(o.rec.Groups) > 0 {
 			continue
 		}
 		record := b.encodeRecord(o.l.drive.ID, o.l.cfg.Groups)
@@ -70,9 +73,9 @@ func (b *Bootstrap) writeRecords(drives []*openedDrive) error {
 			continue
 		}
 		done := make(chan error, 1)
-		o.l.log.Append(kindSections, [][]byte{record}, func(pos log.Pos, err error) {
+		o.l.log.Append(raftlog.KindSections, [][]byte{record}, func(pos log.Pos, err error) {
 			if err == nil {
-				err = o.rec.replayRecord(pos, kindSections, record)
+				err = o.rec.ReplayRecord(pos, raftlog.KindSections, record)
 			}
 			done <- err
 		})
@@ -85,20 +88,20 @@ func (b *Bootstrap) writeRecords(drives []*openedDrive) error {
 
 // encodeRecord returns the log record that initializes all groups with a replica on drive.
 func (b *Bootstrap) encodeRecord(drive id.Drive, groups uint32) []byte {
-	var w recordWriter
-	w.reset()
+	var w raftlog.RecordWriter
+	w.Reset()
 	for group := range groups + 1 {
 		members := b.initialDrives(group)
 		at := slices.Index(members, drive)
 		if at < 0 {
 			continue
 		}
-		w.beginSection(&section{
-			flags: hasBase | hasConfig | hasHard, group: group, raftID: uint64(at + 1),
-			base:   entryID{index: 1, term: initialTerm},
-			config: initialConfig(members).encode(),
-			hard:   hardState{term: initialTerm, commit: 1},
+		w.BeginSection(&raftlog.Section{
+			Flags: raftlog.HasBase | raftlog.HasConfig | raftlog.HasHard, Group: group, RaftID: uint64(at + 1),
+			Base:   history.EntryID{Index: 1, Term: raftlog.InitialTerm},
+			Config: raftgroup.InitialConfig(members).Encode(),
+			Hard:   raftlog.HardState{Term: raftlog.InitialTerm, Commit: 1},
 		}, 0)
 	}
-	return bytes.Join(w.finish(), nil)
+	return bytes.Join(w.Finish(), nil)
 }

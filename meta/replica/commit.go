@@ -5,6 +5,9 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 )
 
 // onStorageApply passes committed entries to the applier. Configuration changes are applied to Raft
@@ -23,7 +26,7 @@ func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 		}
 		if c := l.applyConfChange(r, e); c != nil {
 			if j.configs == nil {
-				j.configs = make(map[uint64]*groupConfig)
+				j.configs = make(map[uint64]*raftgroup.Config)
 			}
 			j.configs[e.GetIndex()] = c
 		}
@@ -34,7 +37,7 @@ func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 		return
 	}
 	l.deferred.jobs = append(l.deferred.jobs, j)
-	l.deferred.bytes += dataBytes(j.entries)
+	l.deferred.bytes += raftlog.DataBytes(j.entries)
 	if l.deferred.bytes > maxDeferredApplyBytes {
 		l.flushDeferredJobs()
 	}
@@ -71,32 +74,32 @@ func (l *loop) applyNow(j applyJob) {
 
 // applyConfChange applies a committed configuration change to Raft and returns the new
 // configuration. It returns nil if the change is invalid. Every replica makes the same decision.
-func (l *loop) applyConfChange(r *replica, e *pb.Entry) *groupConfig {
+func (l *loop) applyConfChange(r *replica, e *pb.Entry) *raftgroup.Config {
 	cc := &pb.ConfChangeV2{}
 	if e.GetType() != pb.EntryConfChangeV2 || proto.Unmarshal(e.GetData(), cc) != nil {
 		return nil
 	}
-	addedMember, standby := cutStandbyMark(cc.GetContext())
-	added, err := decodeAddedMember(addedMember)
+	addedMember, standby := raftgroup.CutStandbyMark(cc.GetContext())
+	added, err := raftgroup.DecodeAddedMember(addedMember)
 	if err != nil {
 		return nil
 	}
 	for raftID := range added {
-		if raftID < r.config.next {
+		if raftID < r.config.Next {
 			return nil // two proposals chose the same ID, and the second is ignored
 		}
 	}
 	for _, c := range cc.GetChanges() {
-		if t := c.GetType(); t != pb.ConfChangeRemoveNode && !r.config.isMember(c.GetNodeId()) {
+		if t := c.GetType(); t != pb.ConfChangeRemoveNode && !r.config.IsMember(c.GetNodeId()) {
 			if _, ok := added[c.GetNodeId()]; !ok {
 				return nil
 			}
 		}
 	}
 	old := r.config
-	r.config = old.withConfState(r.node.ApplyConfChange(cc), added)
+	r.config = old.WithConfState(r.node.ApplyConfChange(cc), added)
 	if standby {
-		r.config.markStandbys(cc.GetChanges())
+		r.config.MarkStandbys(cc.GetChanges())
 	}
 	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
 	if r.trackPlaceholders(old, added) {

@@ -11,6 +11,9 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -19,18 +22,18 @@ type DriveHandle struct {
 	// ID identifies the drive.
 	ID id.Drive
 	// KV is the drive's Badger database.
-	KV KV
+	KV raftstate.KV
 	// Archive, if set, provides the backups and the set-aside databases on the drive.
 	Archive Archive
 	// OpenLog opens the drive's raft log and replays every record.
-	OpenLog func(replay Replay) (Log, error)
+	OpenLog func(replay raftlog.Replay) (raftlog.Log, error)
 	// SaveSummary, if set, is called with a summary of the raft log after the log is closed.
 	//
 	// ResumeLog, if set, passes the saved summary to the accept callback and opens the log without
 	// a replay. This is possible only if the drive was closed cleanly and has not been used since.
 	// If ResumeLog returns nil, OpenLog is called instead.
 	SaveSummary func(summary []byte)
-	ResumeLog   func(accept func(summary []byte) error) Log
+	ResumeLog   func(accept func(summary []byte) error) raftlog.Log
 	// ResetLog moves a corrupt raft log aside, so that OpenLog creates an empty log. If ResetLog is
 	// nil or fails, a drive with a corrupt log runs no replicas.
 	ResetLog func() error
@@ -52,7 +55,7 @@ type DriveHandle struct {
 	IsVerified func() bool
 	// GroupStatus, if set, returns the status of the groups on all hosts. AddDrive uses it to reject
 	// a drive with abandoned replicas.
-	GroupStatus func(context.Context) Status
+	GroupStatus func(context.Context) raftgroup.Status
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
 	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new

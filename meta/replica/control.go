@@ -87,7 +87,7 @@ func (l *loop) onLeadershipDecline(drive id.Drive) {
 	if l.declined[drive] = l.tick + declineTTLTicks; repeated {
 		// If the drive still declines after the vote delay has ended, its disk is slow.
 		if l.tick > l.crashed[drive] && l.tick <= l.crashed[drive]+reportTTLTicks {
-			l.slowness.startEpisode(l.tick)
+			l.slowness.StartEpisode(l.tick)
 		}
 		return
 	}
@@ -118,5 +118,5 @@ func (l *loop) reportToLeader(r *replica) {
 	// healthy too early.
 	sendIf(r.stateLost, StateRequest)
 	sendIf(r.hasInvalidState() || r.stateLost && l.tick-r.refillWaitTick >= refillTimeoutTicks, ReplicaLost)
-	sendIf(l.slowness.peers[drive].confirmed && r.config.isVoter(r.id) && !l.isDraining(l.drive.ID) && !l.isFallback(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
+	sendIf(l.slowness.Peers[drive].Confirmed && r.config.IsVoter(r.id) && !l.isDraining(l.drive.ID) && !l.isFallback(l.drive.ID) && !l.inVoteDelay(), LeadershipOffer)
 }

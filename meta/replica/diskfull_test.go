@@ -9,21 +9,22 @@ import (
 
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/replicatest"
+	"holdfast/meta/raftstate"
 	"holdfast/meta/replica"
 )
 
 // diskFullKV is a KV that takes its drive offline if a transaction commits while the file system is
 // full.
 type diskFullKV struct {
-	replica.KV
+	raftstate.KV
 	full *atomic.Bool
 	fail func(error)
 }
 
-func (k diskFullKV) Begin(write bool) replica.Txn { return diskFullTxn{k.KV.Begin(write), k} }
+func (k diskFullKV) Begin(write bool) raftstate.Txn { return diskFullTxn{k.KV.Begin(write), k} }
 
 type diskFullTxn struct {
-	replica.Txn
+	raftstate.Txn
 	kv diskFullKV
 }
 

@@ -1,6 +1,7 @@
 // Package replica runs the Raft replicas of the metadata groups on the drives of one process, using
 // go.etcd.io/raft. Package fsm implements the state machine, and package client routes and retries
-// requests.
+// requests. Packages raftlog and raftstate define what a replica stores, and package raftgroup the
+// configuration and status of a group.
 //
 // # Terminology
 //
@@ -76,59 +77,6 @@
 //   - If a replica is lost, or its state is invalid although the KV tables are intact, a control
 //     message is sent to the leader, which may be in another process (see Control). The replica
 //     must then be replaced by calling MoveReplica.
-//
-// # The raft log
-//
-// All records have kind 1. The payload is a sequence of sections. Integers are little endian.
-//
-//	section: flags u8 | group u32 | raft ID u64 | the parts selected by flags, in this order
-//	  1  base:    index u64 | term u64       the log of this replica restarts after this entry
-//	  2  config:  length u32 | configuration as of the base
-//	  4  hard:    term u64 | vote u64 | commit u64
-//	  8  entries: count u32 × (type u8 | term u64 | index u64 | length u32 | data)
-//	              type and data are as in Raft; the data of a normal entry is a metapb.Command
-//	  16 dead:    tombstone: this raft ID and all lower ones must not run on this drive again
-//	  32 lost:    with 16: the replica's log or state was lost
-//
-//	configuration: version u8 = 1 | next raft ID u64 | members u32 × (raft ID u64 | drive 16)
-//	               | voters | learners | outgoing voters | next learners (each u32 × raft ID u64)
-//	               | leave automatically u8
-//	               version 2, used only if the group has standbys, adds: | standbys u32 × raft ID u64
-//
-// A later section normally replaces the earlier sections of the same replica. However, rewriting a
-// replica's Raft state can take several records, and the old records must stay valid until the
-// rewrite is complete. Therefore, if a base refers to an entry that is already in the log, only the
-// entries up to that entry are dropped. Likewise, appending an entry that is already in the log has
-// no effect.
-//
-// After the log has been truncated, the first remaining section of a replica may have no base. Its
-// entries then start at or before the applied index in the KV. A new group starts on each of its
-// drives with a base of index 1 and term 1, and with its configuration.
-//
-// One record can hold sections of several replicas. After a clean shutdown, the log is not
-// replayed, because the drive has stored a summary of it.
-//
-// # The KV
-//
-// The integers in keys are big-endian.
-//
-//	key                                     value
-//	'g' | range ID u64 | state machine key  the state machine's value
-//	"rc" | group u32                        range ID u64 | raft ID u64 | index of the last snapshot u64
-//	                                        | configuration
-//	"ra" | group u32                        raft ID u64 | applied index u64 | term of that entry u64
-//	"rf" | group u32                        raft ID u64 | lost members
-//
-// If an operator has forced a quorum, "rf" lists the lost members on whose behalf the replica
-// votes. Each item is a raft ID (u64), followed by one byte. The byte is 1 for a lost member, and 0
-// for a placeholder, which is a member without storage that temporarily replaces a lost member.
-//
-// Badger's own write-ahead logs (*.mem) are empty. Data that Badger has not yet flushed to its
-// tables exists only in the drive's logs. To reconstruct the state of a replica, read the keys with
-// its range ID, then apply the commands in its raft log that follow the applied index.
-//
-// When a snapshot is not used or a replica is dropped, its range of keys is orphaned. The janitor,
-// a background goroutine, deletes such ranges, at the latest after the next start.
 //
 // # Snapshots
 //

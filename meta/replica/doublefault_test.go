@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -209,7 +210,7 @@ func TestLearnerOnlyReplacesVoterOnItsDrive(t *testing.T) {
 		lost.Disk.Corrupt = true
 		mustAdd(t, h, lost)
 		time.Sleep(time.Second)
-		members := func() []replica.MemberStatus { return h.Status(t.Context()).Groups[1].Members }
+		members := func() []raftgroup.MemberStatus { return h.Status(t.Context()).Groups[1].Members }
 		ctx, interrupt := context.WithCancel(t.Context())
 		ended := make(chan error)
 		go func() { ended <- h.MoveReplica(ctx, 1, lost.ID, lost.ID) }()

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/client"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -552,7 +553,7 @@ func testConcurrentLargeCommands(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand("largest", strings.Repeat("v", replica.MaxCommand-100)))); err != nil {
+	if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand("largest", strings.Repeat("v", raftlog.MaxCommand-100)))); err != nil {
 		t.Error(err)
 	}
 	waitReplicasEqual(t, h, 1, 3, drives)

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
+	"holdfast/meta/raftgroup"
 )
 
 // resignTicks is the maximum time that the removal of a drive waits for the leaders on that drive
@@ -95,14 +96,14 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 
 // hasAbandonedReplica reports whether a group has been forced or rolled back without its replica on
 // this drive. It ignores replicas without state, which cannot become leaders.
-func (o *openedDrive) hasAbandonedReplica(status *Status) bool {
-	for group, old := range o.rec.groups {
-		if int(group) >= len(status.Groups) || o.kv[group] == nil && (old.baseTruncated || old.st.base.index > 1) {
+func (o *openedDrive) hasAbandonedReplica(status *raftgroup.Status) bool {
+	for group, old := range o.rec.Groups {
+		if int(group) >= len(status.Groups) || o.kv[group] == nil && (old.BaseTruncated || old.Storage.Base.Index > 1) {
 			continue
 		}
 		g := &status.Groups[group]
-		forced := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return generation(r.Term) > generation(old.hard.term) })
-		member := slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.RaftID == old.raftID && !m.Abandoned })
+		forced := slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return generation(r.Term) > generation(old.Hard.Term) })
+		member := slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.RaftID == old.RaftID && !m.Abandoned })
 		if forced && !member {
 			return true
 		}

@@ -15,6 +15,8 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 )
 
 // SwapThenTransfer proposes to replace the voter on drive out with the learner on drive in. In the
@@ -29,11 +31,11 @@ func (h *Host) SwapThenTransfer(group uint32, in, out, to id.Drive) bool {
 		p := newProposal(group, nil)
 		p.conf = &pb.ConfChangeV2{
 			Transition: pb.ConfChangeTransitionAuto.Enum(),
-			Changes: slices.Concat(singleChange(pb.ConfChangeAddNode, r.config.learnerOnDrive(in)),
-				singleChange(pb.ConfChangeRemoveNode, r.config.voterOnDrive(out))),
+			Changes: slices.Concat(singleChange(pb.ConfChangeAddNode, r.config.LearnerOnDrive(in)),
+				singleChange(pb.ConfChangeRemoveNode, r.config.VoterOnDrive(out))),
 		}
 		l.proposeConfChange(p)
-		r.node.TransferLeader(r.config.voterOnDrive(to))
+		r.node.TransferLeader(r.config.VoterOnDrive(to))
 		l.markDirty(r)
 		return true
 	})
@@ -48,7 +50,7 @@ func (h *Host) TransferTo(group uint32, drive id.Drive) {
 	if lead := h.localLeader(group); lead != nil {
 		lead.l.in.addCall(func(l *loop) {
 			if r := l.replicas[group]; r != nil {
-				r.node.TransferLeader(r.config.voterOnDrive(drive))
+				r.node.TransferLeader(r.config.VoterOnDrive(drive))
 				l.markDirty(r)
 			}
 		})
@@ -56,21 +58,21 @@ func (h *Host) TransferTo(group uint32, drive id.Drive) {
 }
 
 // LastIndexInLog returns the last index that recovery would find in the log for a group's replica.
-func LastIndexInLog(group uint32, replay func(Replay) error) (uint64, error) {
-	rec := &recovery{groups: map[uint32]*recoveredReplica{}, tombstones: map[uint32]tombstone{}}
-	if err := replay(rec.replayRecord); err != nil {
+func LastIndexInLog(group uint32, replay func(raftlog.Replay) error) (uint64, error) {
+	rec := &raftlog.Replayer{Groups: map[uint32]*raftlog.Replica{}, Tombstones: map[uint32]raftlog.Tombstone{}}
+	if err := replay(rec.ReplayRecord); err != nil {
 		return 0, err
 	}
-	g := rec.groups[group]
+	g := rec.Groups[group]
 	if g == nil {
 		return 0, fmt.Errorf("there is no replica of group %d", group)
 	}
-	for i := range g.st.refs {
-		if at := g.st.refs[i].pos; at.Less(g.st.oldestPos()) {
-			return 0, fmt.Errorf("an entry is at %s, but the log may be truncated at %s", at, g.st.oldestPos())
+	for i := range g.Storage.Refs {
+		if at := g.Storage.Refs[i].Pos; at.Less(g.Storage.OldestPos()) {
+			return 0, fmt.Errorf("an entry is at %s, but the log may be truncated at %s", at, g.Storage.OldestPos())
 		}
 	}
-	return g.st.lastIndex(), nil
+	return g.Storage.Last(), nil
 }
 
 // WaitForPrescan returns the store key up to which the group's leader can skip when it lists from
@@ -97,23 +99,23 @@ func (h *Host) PendingRemovalChecks(group uint32, drive id.Drive) int {
 const PrescanSampleRate = deletionsPerPrescan
 
 // CheckSummary verifies that a raft log summary matches the result of replaying the log.
-func CheckSummary(summary []byte, replay func(Replay) error) error {
-	short, long := newRecovery(nil, 0), newRecovery(nil, 0)
-	if err := errors.Join(short.loadSummary(summary), replay(long.replayRecord)); err != nil {
+func CheckSummary(summary []byte, replay func(raftlog.Replay) error) error {
+	short, long := raftlog.NewReplayer(nil, 0), raftlog.NewReplayer(nil, 0)
+	if err := errors.Join(short.LoadSummary(summary), replay(long.ReplayRecord)); err != nil {
 		return err
 	}
-	if !maps.Equal(short.tombstones, long.tombstones) || len(short.groups) != len(long.groups) {
-		return fmt.Errorf("%d replicas and %v dead, want %d and %v", len(short.groups), short.tombstones, len(long.groups), long.tombstones)
+	if !maps.Equal(short.Tombstones, long.Tombstones) || len(short.Groups) != len(long.Groups) {
+		return fmt.Errorf("%d replicas and %v dead, want %d and %v", len(short.Groups), short.Tombstones, len(long.Groups), long.Tombstones)
 	}
-	for group, want := range long.groups {
-		got := short.groups[group]
-		if got == nil || got.raftID != want.raftID || got.hard != want.hard || got.hasStarted() != want.hasStarted() || got.st.hardPos != want.st.hardPos {
+	for group, want := range long.Groups {
+		got := short.Groups[group]
+		if got == nil || got.RaftID != want.RaftID || got.Hard != want.Hard || got.HasStarted() != want.HasStarted() || got.Storage.HardPos != want.Storage.HardPos {
 			return fmt.Errorf("group %d: %+v, want %+v", group, got, want)
 		}
-		if got.st.base.index < want.st.base.index || got.st.lastIndex() != want.st.lastIndex() {
-			return fmt.Errorf("group %d: entries from %d to %d, want %d to %d", group, got.st.base.index, got.st.lastIndex(), want.st.base.index, want.st.lastIndex())
+		if got.Storage.Base.Index < want.Storage.Base.Index || got.Storage.Last() != want.Storage.Last() {
+			return fmt.Errorf("group %d: entries from %d to %d, want %d to %d", group, got.Storage.Base.Index, got.Storage.Last(), want.Storage.Base.Index, want.Storage.Last())
 		}
-		if !slices.Equal(got.st.refs, want.st.refs[got.st.base.index-want.st.base.index:]) {
+		if !slices.Equal(got.Storage.Refs, want.Storage.Refs[got.Storage.Base.Index-want.Storage.Base.Index:]) {
 			return fmt.Errorf("group %d: entry positions differ", group)
 		}
 	}
@@ -150,7 +152,7 @@ func (h *Host) RemoveDriveOnTick(drive id.Drive) error {
 
 // MissingReplica is an unavailable member of a group.
 type MissingReplica struct {
-	MemberStatus
+	raftgroup.MemberStatus
 	Group uint32
 }
 

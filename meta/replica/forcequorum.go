@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/raftgroup"
 )
 
 // Forced quorum recovery. A group that has permanently lost its quorum cannot elect a leader, even
@@ -50,7 +51,7 @@ func (h *Host) SetRemoteTerm(group uint32, term uint64) {
 
 // isSuperseded reports whether the host knows of a newer generation than that of r.
 func (l *loop) isSuperseded(r *replica) bool {
-	return l.host.isSupersededRemotely(r.group, r.hard.term) || l.host.isSupersededLocally(r.group, r.hard.term)
+	return l.host.isSupersededRemotely(r.group, r.hard.Term) || l.host.isSupersededLocally(r.group, r.hard.Term)
 }
 
 // isSupersededRemotely reports whether a remote leader of the group belongs to a newer generation
@@ -74,7 +75,7 @@ func (h *Host) isSupersededLocally(group uint32, term uint64) bool {
 // without state does not know that the sender was removed, and its response would raise the sender's
 // term into the new generation. Snapshots are exempt, because a refill has the initial term.
 func (r *replica) isFromOldGeneration(m *pb.Message) bool {
-	return generation(m.GetTerm()) < generation(r.hard.term) && !r.config.isMember(m.GetFrom()) && m.GetType() != pb.MsgSnap
+	return generation(m.GetTerm()) < generation(r.hard.Term) && !r.config.IsMember(m.GetFrom()) && m.GetType() != pb.MsgSnap
 }
 
 // ForceQuorum makes the group's replica on a local drive vote on behalf of the members on the lost
@@ -110,11 +111,6 @@ func (h *Host) ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lo
 	}
 }
 
-// HasQuorum reports whether the remaining drives include a majority of the voters.
-func HasQuorum(voters, remaining []id.Drive) bool {
-	return isQuorum(voters, func(d id.Drive) bool { return slices.Contains(remaining, d) })
-}
-
 func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) error {
 	r := l.replicas[group]
 	switch {
@@ -129,15 +125,15 @@ func (l *loop) forceQuorum(group uint32, lost []id.Drive, flushed chan<- error) 
 	if r.lostMembers == nil {
 		r.lostMembers = map[uint64]bool{}
 	}
-	for raftID, d := range r.config.members {
+	for raftID, d := range r.config.Members {
 		if slices.Contains(lost, d) && !r.votesOnBehalfOf(raftID) {
 			r.lostMembers[raftID] = true
 		}
 	}
 	l.saveLostMembers(r, flushed)
-	l.cfg.Logger.Warn("forced a quorum; the group continues without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.lastIndex())
+	l.cfg.Logger.Warn("forced a quorum; the group continues without its lost replicas", "group", group, "drive", l.drive.ID, "lost", len(r.lostMembers), "last", r.st.Last())
 	// Raft adopts the higher term
-	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.term + forcedTermJump)})
+	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(r.hard.Term + forcedTermJump)})
 	r.campaignAt = l.tick + 1
 	l.markDirty(r)
 	return nil
@@ -179,13 +175,13 @@ func (l *loop) respondForLostMember(r *replica, m *pb.Message) bool {
 func (l *loop) proposePlaceholder(r *replica) {
 	r.pruneLostMembers() // a snapshot may have changed the members
 	for raftID, lost := range r.lostMembers {
-		if lost && r.config.isVoter(raftID) && !r.config.isJoint() {
-			placeholder := r.config.next + forcedRaftIDJump
+		if lost && r.config.IsVoter(raftID) && !r.config.IsJoint() {
+			placeholder := r.config.Next + forcedRaftIDJump
 			changes := append(singleChange(pb.ConfChangeAddNode, placeholder), singleChange(pb.ConfChangeRemoveNode, raftID)...)
-			l.proposeConfChange(newConfProposal(r.group, changes, encodeAddedMember(placeholder, r.config.members[raftID])))
+			l.proposeConfChange(newConfProposal(r.group, changes, raftgroup.EncodeAddedMember(placeholder, r.config.Members[raftID])))
 			return
 		}
-		if r.config.isStandby(raftID) && !r.config.isJoint() {
+		if r.config.IsStandby(raftID) && !r.config.IsJoint() {
 			l.proposeConfChange(newConfProposal(r.group, singleChange(pb.ConfChangeRemoveNode, raftID), nil))
 			return
 		}
@@ -195,9 +191,9 @@ func (l *loop) proposePlaceholder(r *replica) {
 // trackPlaceholders updates r.lostMembers after a membership change, and reports whether the change
 // added a placeholder. A new member is a placeholder if it was added directly as a voter and shares
 // its drive with a member in r.lostMembers.
-func (r *replica) trackPlaceholders(old *groupConfig, added map[uint64]id.Drive) (addedPlaceholder bool) {
+func (r *replica) trackPlaceholders(old *raftgroup.Config, added map[uint64]id.Drive) (addedPlaceholder bool) {
 	for raftID, drive := range added {
-		if r.config.isVoter(raftID) && r.votesOnBehalfOf(old.voterOnDrive(drive)) {
+		if r.config.IsVoter(raftID) && r.votesOnBehalfOf(old.VoterOnDrive(drive)) {
 			r.lostMembers[raftID], addedPlaceholder = false, true
 		}
 	}
@@ -206,5 +202,5 @@ func (r *replica) trackPlaceholders(old *groupConfig, added map[uint64]id.Drive)
 }
 
 func (r *replica) pruneLostMembers() {
-	maps.DeleteFunc(r.lostMembers, func(raftID uint64, _ bool) bool { return r.config.wasRemoved(raftID) })
+	maps.DeleteFunc(r.lostMembers, func(raftID uint64, _ bool) bool { return r.config.WasRemoved(raftID) })
 }

@@ -10,6 +10,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -101,7 +102,7 @@ func testForceQuorum(t *testing.T, seed uint64) {
 func (s *sim) forceQuorum(group uint32, abandonSurvivors bool) {
 	s.t.Helper()
 	var lost []id.Drive
-	var best replica.ReplicaStatus
+	var best raftgroup.ReplicaStatus
 	for i := range s.hosts {
 		h := s.host(i)
 		if h == nil {
@@ -132,7 +133,7 @@ func (s *sim) missingInGroup(group uint32) []replica.MissingReplica {
 func (s *sim) findFreeDrive(group uint32) id.Drive {
 	members := s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group].Members
 	for i, d := range s.drives {
-		if s.host(i) != nil && !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
+		if s.host(i) != nil && !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 			return d.ID
 		}
 	}

@@ -7,6 +7,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"holdfast/meta/history"
 )
 
 // Recovery from a gap in the log. Up to release 0.3.0, a log on a full file system could reject one
@@ -24,41 +26,11 @@ import (
 // reported their last entries in pre-votes: a candidate then needs only the newest reported entry.
 // A sole voter has no reports to wait for.
 
-// logGap describes entries that a replica may have acknowledged but does not have.
-type logGap struct {
-	floor    entryID            // the newest entry that may have been acknowledged
-	reported map[uint64]entryID // the last entries of other members, by raft ID
-	ledSince uint64             // the tick at which the group was first seen with its leader; 0 if it has no leader
-	warned   bool               // whether the warning about an oversized log has been logged
-}
-
 // gapFillTicks is how long a leader is given to fill a gap in a replica's log. If the gap is still
 // there afterward and the log exceeds its size limit, the replica is marked as lost.
 const gapFillTicks = 300
 
 var errGapUnfilled = errors.New("replica: raft log exceeded its size limit before missing entries were restored")
-
-// olderThan reports whether a log that ends at e is less up to date than a log that ends at other,
-// by Raft's election rule.
-func (e entryID) olderThan(other entryID) bool {
-	return e.term < other.term || e.term == other.term && e.index < other.index
-}
-
-func (s *storage) lastID() entryID {
-	term, _ := s.Term(s.lastIndex()) // the last index is always in range
-	return entryID{s.lastIndex(), term}
-}
-
-// recordSkippedEntries records that replay dropped the entries after a gap, up to and including the
-// given entry.
-func (r *recoveredReplica) recordSkippedEntries(last entryID) {
-	if r.gap == nil {
-		r.gap = &logGap{reported: map[uint64]entryID{}}
-	}
-	if r.gap.floor.olderThan(last) {
-		r.gap.floor = last
-	}
-}
 
 // shouldDropDuringGap reports whether m must be dropped because it could elect a leader that lacks
 // entries from the gap. If m requests a vote, it also records the candidate's last entry.
@@ -68,10 +40,10 @@ func (r *replica) shouldDropDuringGap(m *pb.Message) bool {
 	}
 	switch m.GetType() {
 	case pb.MsgPreVote, pb.MsgVote:
-		last := entryID{m.GetIndex(), m.GetLogTerm()}
-		r.gap.reported[m.GetFrom()] = last
+		last := history.EntryID{Index: m.GetIndex(), Term: m.GetLogTerm()}
+		r.gap.Reported[m.GetFrom()] = last
 		r.updateGap()
-		return r.gap != nil && last.olderThan(r.gap.floor)
+		return r.gap != nil && last.OlderThan(r.gap.Floor)
 	case pb.MsgPreVoteResp, pb.MsgTimeoutNow:
 		r.updateGap()
 		return r.gap != nil && !m.GetReject()
@@ -86,33 +58,33 @@ func (r *replica) updateGap() {
 	if r.gap == nil {
 		return
 	}
-	if newest, ok := r.newestReported(); ok && newest.olderThan(r.gap.floor) {
-		r.gap.floor = newest
+	if newest, ok := r.newestReported(); ok && newest.OlderThan(r.gap.Floor) {
+		r.gap.Floor = newest
 	}
-	if !r.st.lastID().olderThan(r.gap.floor) || len(r.lostMembers) > 0 {
+	if !r.st.LastID().OlderThan(r.gap.Floor) || len(r.lostMembers) > 0 {
 		r.gap = nil
 	}
 }
 
 // newestReported compares the last log entries that the other voters have reported, and returns the
 // newest. ok is false until every other voter has reported its last entry.
-func (r *replica) newestReported() (newest entryID, ok bool) {
-	if !r.config.isVoter(r.id) || r.raftApplied < r.hard.commit { // the configuration may be outdated
+func (r *replica) newestReported() (newest history.EntryID, ok bool) {
+	if !r.config.IsVoter(r.id) || r.raftApplied < r.hard.Commit { // the configuration may be outdated
 		return newest, false
 	}
-	voters := r.config.voters()
-	for i := max(r.raftApplied, r.st.base.index) + 1; i <= r.st.lastIndex(); i++ {
-		if pb.EntryType(r.st.ref(i).typ) != pb.EntryNormal { // this entry may have promoted a learner
-			voters = slices.Collect(maps.Keys(r.config.members))
+	voters := r.config.Voters()
+	for i := max(r.raftApplied, r.st.Base.Index) + 1; i <= r.st.Last(); i++ {
+		if pb.EntryType(r.st.Ref(i).Type) != pb.EntryNormal { // this entry may have promoted a learner
+			voters = slices.Collect(maps.Keys(r.config.Members))
 			break
 		}
 	}
 	for _, raftID := range voters {
-		last, reported := r.gap.reported[raftID]
+		last, reported := r.gap.Reported[raftID]
 		if !reported && raftID != r.id {
 			return newest, false
 		}
-		if newest.olderThan(last) {
+		if newest.OlderThan(last) {
 			newest = last
 		}
 	}
@@ -133,15 +105,15 @@ func (l *loop) checkLogGaps() (keepLog bool) {
 		keepLog = true
 		switch {
 		case r.lead == raft.None:
-			r.gap.ledSince = 0
-			if l.trim.overLimit && !r.gap.warned {
-				r.gap.warned = true
+			r.gap.LedSince = 0
+			if l.trim.overLimit && !r.gap.Warned {
+				r.gap.Warned = true
 				l.cfg.Logger.Warn("cannot truncate the raft log of a drive because a metadata replica has a gap "+
 					"and its group has no leader; bring the other replicas of the group online", "drive", l.drive.ID, "group", r.group)
 			}
-		case r.gap.ledSince == 0:
-			r.gap.ledSince = l.tick
-		case l.trim.overLimit && l.tick-r.gap.ledSince >= gapFillTicks:
+		case r.gap.LedSince == 0:
+			r.gap.LedSince = l.tick
+		case l.trim.overLimit && l.tick-r.gap.LedSince >= gapFillTicks:
 			l.stopReplica(r)
 			l.markReplicaLost(r.group, r.id, errGapUnfilled)
 		}

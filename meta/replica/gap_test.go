@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/testsupport/replicatest"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/node/drive/log"
 )
@@ -16,7 +17,7 @@ import (
 func skipRecord(h *replica.DriveHandle, command string) {
 	open := h.OpenLog
 	h.ResumeLog = nil
-	h.OpenLog = func(replay replica.Replay) (replica.Log, error) {
+	h.OpenLog = func(replay raftlog.Replay) (raftlog.Log, error) {
 		skipped := false
 		return open(func(p log.Pos, kind uint8, payload []byte) error {
 			if !skipped && bytes.Contains(payload, []byte(command)) {

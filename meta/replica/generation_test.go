@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/replicatest"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -45,7 +46,7 @@ func TestOldGenerationCannotRemoveSurvivors(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s := newRevivedSim(t)
 				for i := range 2 {
-					replicas := func() []replica.ReplicaStatus { return s.host(i).Status(t.Context()).Groups[1].Replicas }
+					replicas := func() []raftgroup.ReplicaStatus { return s.host(i).Status(t.Context()).Groups[1].Replicas }
 					survivor := replicas()[0].RaftID
 					m := message(survivor)
 					m.Group, m.From, m.To = 1, s.drives[2].ID, s.drives[i].ID
@@ -125,7 +126,7 @@ func TestGenerationsUseDifferentRaftIDs(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newRevivedSim(t)
 		members := s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1].Members
-		if members = slices.DeleteFunc(members, func(m replica.MemberStatus) bool { return m.RaftID < 1000 }); len(members) != 3 {
+		if members = slices.DeleteFunc(members, func(m raftgroup.MemberStatus) bool { return m.RaftID < 1000 }); len(members) != 3 {
 			t.Errorf("members with a high raft ID: %+v, want the three placeholders", members)
 		}
 	})

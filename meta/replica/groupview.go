@@ -8,12 +8,14 @@ import (
 
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
+
+	"holdfast/meta/raftgroup"
 )
 
 // groupView is a copy of a leader's information about its group.
 type groupView struct {
-	GroupStatus
-	config      *groupConfig
+	raftgroup.GroupStatus
+	config      *raftgroup.Config
 	announced   bool // see loop.announceMembership
 	lostMembers map[uint64]bool
 	progress    uint64                 // see replica.learnerProgress
@@ -25,8 +27,8 @@ type groupView struct {
 const maxPromotionLag = 256
 
 // member returns the status of raftID, or the zero value if it is not a member.
-func (v *groupView) member(raftID uint64) (status MemberStatus) {
-	if i := slices.IndexFunc(v.Members, func(status MemberStatus) bool { return status.RaftID == raftID }); i >= 0 {
+func (v *groupView) member(raftID uint64) (status raftgroup.MemberStatus) {
+	if i := slices.IndexFunc(v.Members, func(status raftgroup.MemberStatus) bool { return status.RaftID == raftID }); i >= 0 {
 		status = v.Members[i]
 	}
 	return status
@@ -35,15 +37,15 @@ func (v *groupView) member(raftID uint64) (status MemberStatus) {
 func (v *groupView) isCaughtUp(raftID uint64) bool {
 	m := v.member(raftID)
 	if m.Standby {
-		return m.isReplicating() && m.IsCaughtUpStandby()
+		return m.IsReplicating() && m.IsCaughtUpStandby()
 	}
-	return m.isReplicating() && m.Active && m.Match+maxPromotionLag >= v.Commit && m.Match > 0
+	return m.IsReplicating() && m.Active && m.Match+maxPromotionLag >= v.Commit && m.Match > 0
 }
 
 // hasQuorumWithout reports whether the available voters form a quorum without raftID. If strict is
 // true, only voters that have caught up with this leader count.
 func (v *groupView) hasQuorumWithout(raftID uint64, strict bool) bool {
-	return isQuorum(v.config.conf.Voters, func(voter uint64) bool {
+	return raftgroup.IsQuorum(v.config.Conf.Voters, func(voter uint64) bool {
 		m := v.member(voter)
 		_, proxied := v.lostMembers[voter] // the leader votes on its behalf
 		return proxied || voter != raftID && m.Active && !m.Lost && !(strict && m.Uninformed)
@@ -68,27 +70,27 @@ func (l *loop) leaderView(r *replica) *groupView {
 	if !r.isLeader() {
 		return nil
 	}
-	v := &groupView{GroupStatus{
-		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.term, Commit: r.hard.commit, Last: r.st.lastIndex(),
-		Joint: r.config.isJoint(),
+	v := &groupView{raftgroup.GroupStatus{
+		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.Term, Commit: r.hard.Commit, Last: r.st.Last(),
+		Joint: r.config.IsJoint(),
 	}, r.config, !r.membership.unannounced, maps.Clone(r.lostMembers), r.learnerProgress(), maps.Clone(r.contacts)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		v.Members = append(v.Members, l.memberStatus(r, raftID, &p))
 	})
-	slices.SortFunc(v.Members, func(a, b MemberStatus) int { return cmp.Compare(a.RaftID, b.RaftID) })
+	slices.SortFunc(v.Members, func(a, b raftgroup.MemberStatus) int { return cmp.Compare(a.RaftID, b.RaftID) })
 	return v
 }
 
 // memberStatus computes the status of a member of the group that r leads. All decisions that depend
 // on a member's health use this status.
-func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) MemberStatus {
-	drive := r.config.members[raftID]
-	m := MemberStatus{
-		RaftID: raftID, Drive: drive, Voter: r.config.isVoter(raftID), Match: p.Match, State: p.State.String(),
+func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) raftgroup.MemberStatus {
+	drive := r.config.Members[raftID]
+	m := raftgroup.MemberStatus{
+		RaftID: raftID, Drive: drive, Voter: r.config.IsVoter(raftID), Match: p.Match, State: p.State.String(),
 		Active: l.isActive(r, raftID), Lost: r.reportedLost[raftID], Restoring: l.tick < r.awaitingState[raftID],
 		Uninformed: r.membership.changed || p.Match < max(r.membership.announceIndex, r.contacts[raftID].catchUpIndex) || l.tick < r.removalApproved[drive],
 	}
-	if m.Standby = r.config.isStandby(raftID); m.Standby {
+	if m.Standby = r.config.IsStandby(raftID); m.Standby {
 		m.Lag = l.standbyLag(r, raftID)
 	}
 	switch other := l.host.driveLoop(drive); {
@@ -103,7 +105,7 @@ func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) Memb
 	}
 	// A learner on the same drive will replace this voter when it is created, so the voter counts
 	// as lost even if it is healthy now.
-	m.Lost = m.Lost || m.Voter && r.config.learnerOnDrive(drive) != 0
+	m.Lost = m.Lost || m.Voter && r.config.LearnerOnDrive(drive) != 0
 	m.Abandoned = r.votesOnBehalfOf(raftID)
 	m.Lost = m.Lost || m.Abandoned
 	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.contacts[raftID].catchUpIndex) && l.tick >= r.removalApproved[drive]

@@ -8,6 +8,8 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/telemetry"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftstate"
 )
 
 // Host runs the replicas on all drives of a process.
@@ -16,7 +18,7 @@ type Host struct {
 	transport   Transport
 	loops       atomic.Pointer[map[id.Drive]*loop] // copy-on-write, so that lookups need no lock
 	groups      []groupState                       // indexed by group
-	commands    commandCache
+	commands    raftstate.CommandCache
 	prescan     prescanner
 	driveErrors sync.Map // maps a drive to the error that stopped its loop or prevented it from opening
 
@@ -52,7 +54,7 @@ type leadership struct {
 	r      *replica
 	term   uint64
 	ready  bool // whether the leader has applied the first entry of its term
-	config *groupConfig
+	config *raftgroup.Config
 }
 
 // Open recovers the replicas on the configured drives and starts them. If a drive cannot be opened,
@@ -153,10 +155,10 @@ func (h *Host) LeaderChanged() <-chan struct{} {
 }
 
 func (h *Host) setLeader(l *loop, r *replica) {
-	if h.isSupersededLocally(r.group, r.hard.term) {
+	if h.isSupersededLocally(r.group, r.hard.Term) {
 		return
 	}
-	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.term, config: r.config}
+	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.Term, config: r.config}
 	for {
 		old := g.leader.Load()
 		if old != nil && old.term > current.term {

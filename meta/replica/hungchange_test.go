@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 )
 
@@ -39,7 +40,7 @@ func TestHungDriveDoesNotBlockOtherDrives(t *testing.T) {
 		go func() { hung <- h.RemoveDrive(leaving.ID) }()
 		time.Sleep(time.Minute)
 		open := coming.OpenLog
-		coming.ResumeLog, coming.OpenLog = nil, func(replay replica.Replay) (replica.Log, error) {
+		coming.ResumeLog, coming.OpenLog = nil, func(replay raftlog.Replay) (raftlog.Log, error) {
 			<-end
 			return open(replay)
 		}

@@ -59,7 +59,7 @@ func (l *loop) checkIsolatedReplicas() {
 // notifyIfRemoved queues a removal notification if the isolated replica is no longer a member. It
 // runs on the loop of the leader r.
 func (ir IsolatedReplica) notifyIfRemoved(_ *loop, r *replica) {
-	if r.config.wasRemoved(ir.RaftID) {
+	if r.config.WasRemoved(ir.RaftID) {
 		r.queueRemovalNotice(ir.RaftID, ir.Drive)
 	}
 }

@@ -3,6 +3,8 @@ package replica
 import (
 	"maps"
 	"time"
+
+	"holdfast/meta/raftstate"
 )
 
 const (
@@ -68,7 +70,7 @@ func (l *loop) removeSegmentsBefore(segment uint64) {
 func (l *loop) deleteRange(rangeID uint64) {
 	pause := time.NewTimer(sweepInterval)
 	defer pause.Stop()
-	for from := rangePrefix(rangeID); l.ctx.Err() == nil; {
+	for from := raftstate.RangePrefix(rangeID); l.ctx.Err() == nil; {
 		select {
 		case <-l.checks:
 			l.checkStorage()
@@ -103,7 +105,7 @@ func (l *loop) deleteKeys(keys [][]byte) error {
 func (l *loop) nextSweepKeys(rangeID uint64, startKey []byte) [][]byte {
 	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
-	it := txn.Iterate(rangePrefix(rangeID))
+	it := txn.Iterate(raftstate.RangePrefix(rangeID))
 	defer it.Close()
 	var keys [][]byte
 	for it.Seek(startKey); it.Valid() && len(keys) < sweepBatchKeys; it.Next() {
@@ -132,7 +134,7 @@ func (l *loop) flushedIndexes() (indexes map[*replica]uint64) {
 	for _, r := range *l.published.Load() {
 		now.applied[r] = r.applied.Load()
 	}
-	now.version = latestVersion(l.drive.KV)
+	now.version = raftstate.LatestVersion(l.drive.KV)
 	switch n := len(l.samples); {
 	case n > 0 && maps.Equal(l.samples[n-1].applied, now.applied):
 	case n == maxSamples: // overwriting the last sample loses precision but is safe
@@ -144,11 +146,4 @@ func (l *loop) flushedIndexes() (indexes map[*replica]uint64) {
 		indexes = l.samples[0].applied
 	}
 	return indexes
-}
-
-// latestVersion returns a KV version that includes every transaction committed so far.
-func latestVersion(kv KV) uint64 {
-	txn := kv.Begin(false)
-	defer txn.Discard()
-	return txn.Version()
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/slowness"
 )
 
 // Slow node detection. Raft only reacts to missing responses, so a slow node remains the leader of
@@ -14,17 +16,7 @@ import (
 // groups that they lead. When they have found it slow for long enough (see backoff.go), they offer
 // to take over its groups.
 
-// latencyWindow holds the most recent latency samples for a drive.
-type latencyWindow struct {
-	last [latencySamples]time.Duration
-	n    int
-	tick uint64 // tick of the newest sample
-}
-
 const (
-	// latencySamples is the size of the window. Only the lowest sample counts, so that a brief
-	// spike does not mark a node as slow.
-	latencySamples = 4
 	// A drive is slow if its latency is at least slowThreshold and at least slowFactor times the
 	// median.
 	slowThreshold = 50 * time.Millisecond
@@ -33,17 +25,6 @@ const (
 	// new leader.
 	latencyTTLTicks = minTenureTicks / 2
 )
-
-// withSample returns a copy of the window with one more sample.
-func (w latencyWindow) withSample(latency time.Duration, tick uint64) latencyWindow {
-	w.last[w.n%latencySamples] = max(latency, 1)
-	w.n++
-	w.tick = tick
-	return w
-}
-
-// minimum returns the lowest sample, or 0 if the window is not yet full.
-func (w latencyWindow) minimum() time.Duration { return slices.Min(w.last[:]) }
 
 // probeHistory holds the send times of some of a leader's recent ReadIndex heartbeats. Raft
 // includes a sequence number in each such heartbeat and in its responses.
@@ -79,7 +60,7 @@ func (l *loop) recordLatency(r *replica, from id.Drive, readSeq uint64) {
 		return
 	}
 	if i := slices.IndexFunc(r.probes.ring[:], func(q latencyProbe) bool { return q.number == readSeq }); i >= 0 {
-		l.latencies[from] = l.latencies[from].withSample(time.Since(r.probes.ring[i].sent), l.tick)
+		l.latencies[from] = l.latencies[from].WithSample(time.Since(r.probes.ring[i].sent), l.tick)
 	}
 }
 
@@ -87,18 +68,18 @@ func (l *loop) recordLatency(r *replica, from id.Drive, readSeq uint64) {
 // the set of drives that respond much more slowly than the others.
 func (l *loop) refreshDriveHealth() {
 	clear(l.slow)
-	l.slowness.advance(l.tick)
+	l.slowness.Advance(l.tick)
 	maps.DeleteFunc(l.declined, func(_ id.Drive, until uint64) bool { return until <= l.tick })
-	maps.DeleteFunc(l.latencies, func(_ id.Drive, g latencyWindow) bool { return l.tick-g.tick > latencyTTLTicks })
+	maps.DeleteFunc(l.latencies, func(_ id.Drive, g slowness.Window) bool { return l.tick-g.Tick > latencyTTLTicks })
 	if typical, known := l.medianLatency(); known >= 2 {
 		for drive, g := range l.latencies {
-			if g.minimum() >= max(slowThreshold, slowFactor*typical) {
+			if g.Minimum() >= max(slowThreshold, slowFactor*typical) {
 				l.slow[drive] = true
-				l.slowness.peers[drive] = l.slowness.observe(l.slowness.peers[drive], true, g.tick)
+				l.slowness.Peers[drive] = l.slowness.Observe(l.slowness.Peers[drive], true, g.Tick)
 			}
 		}
 	}
-	maps.DeleteFunc(l.slowness.peers, func(drive id.Drive, _ slowPeriod) bool { return !l.slow[drive] })
+	maps.DeleteFunc(l.slowness.Peers, func(drive id.Drive, _ slowness.Period) bool { return !l.slow[drive] })
 }
 
 // medianLatency returns the median latency of the other drives, and the number of drives for which
@@ -106,7 +87,7 @@ func (l *loop) refreshDriveHealth() {
 func (l *loop) medianLatency() (median time.Duration, count int) {
 	var known []time.Duration
 	for _, g := range l.latencies {
-		if least := g.minimum(); least > 0 {
+		if least := g.Minimum(); least > 0 {
 			known = append(known, least)
 		}
 	}
@@ -135,15 +116,15 @@ func (l *loop) onLeadershipOffer(r *replica) {
 
 // hasSlowQuorum reports whether the leader r cannot form a quorum without a slow member.
 func (l *loop) hasSlowQuorum(r *replica) bool {
-	return !isQuorum(r.config.conf.Voters, func(raftID uint64) bool {
-		return raftID == r.id || l.latencies[r.config.members[raftID]].minimum() < slowThreshold
+	return !raftgroup.IsQuorum(r.config.Conf.Voters, func(raftID uint64) bool {
+		return raftID == r.id || l.latencies[r.config.Members[raftID]].Minimum() < slowThreshold
 	})
 }
 
 // dropSlowerCandidates removes the candidates that respond measurably more slowly than the fastest
 // candidate without a penalty. The map is keyed by raft ID.
 func (l *loop) dropSlowerCandidates(r *replica, candidates map[uint64]uint64) {
-	latency := func(raftID uint64) time.Duration { return l.latencies[r.config.members[raftID]].minimum() }
+	latency := func(raftID uint64) time.Duration { return l.latencies[r.config.Members[raftID]].Minimum() }
 	var fastest time.Duration
 	for raftID := range candidates {
 		if d := latency(raftID); d > 0 && (fastest == 0 || d < fastest) && l.leaderPenalty(r, raftID) == 0 {

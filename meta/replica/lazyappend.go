@@ -7,6 +7,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
+
+	"holdfast/meta/raftlog"
 )
 
 // Lazy replication. The leader sends new entries immediately to only as many followers as it needs
@@ -48,10 +50,10 @@ func (l *loop) updateFollowerPlan(r *replica) {
 }
 
 func (l *loop) planFollowers(r *replica) (plan followerPlan) {
-	if !r.isLeader() || r.config.isJoint() {
+	if !r.isLeader() || r.config.IsJoint() {
 		return plan
 	}
-	voters := r.config.voters()
+	voters := r.config.Voters()
 	self := slices.Index(voters, r.id)
 	if self < 0 {
 		return plan
@@ -73,12 +75,12 @@ func (l *loop) planFollowers(r *replica) (plan followerPlan) {
 		}
 	}
 	// A local standby gets its entries immediately, so that it has them if the leader's disk fails.
-	for _, standby := range r.config.standbys {
-		if l.host.driveLoop(r.config.members[standby]) == nil && !slices.Contains(plan.probing, standby) {
+	for _, standby := range r.config.Standbys {
+		if l.host.driveLoop(r.config.Members[standby]) == nil && !slices.Contains(plan.probing, standby) {
 			plan.lazy = append(plan.lazy, standby)
 		}
 	}
-	plan.last = r.st.lastIndex()
+	plan.last = r.st.Last()
 	return plan
 }
 
@@ -87,7 +89,7 @@ func (l *loop) planFollowers(r *replica) (plan followerPlan) {
 func (l *loop) followersByPreference(r *replica, voters []uint64, self int) []uint64 {
 	preferred, fallback := make([]uint64, 0, len(voters)), []uint64(nil)
 	for k := 1; k < len(voters); k++ {
-		if follower := voters[(self+k)%len(voters)]; l.isFallback(r.config.members[follower]) {
+		if follower := voters[(self+k)%len(voters)]; l.isFallback(r.config.Members[follower]) {
 			fallback = append(fallback, follower)
 		} else {
 			preferred = append(preferred, follower)
@@ -127,7 +129,7 @@ type delayedAppend struct {
 
 func (l *loop) delayAppend(r *replica, m *pb.Message) {
 	b, entries := &l.delayed, m.GetEntries()
-	b.bytes += dataBytes(entries)
+	b.bytes += raftlog.DataBytes(entries)
 	b.messages = append(b.messages, delayedAppend{response{r, m}, entries[len(entries)-1].GetIndex(), time.Now()})
 	l.startDelayTimer(eagerQuorumTimeout)
 }
@@ -145,7 +147,7 @@ func (l *loop) sendOverdueAppends() {
 	l.delayed.timerSet = false
 	now, next := time.Now(), time.Duration(0)
 	for _, m := range l.delayed.messages {
-		if m.r.plan.urgent || m.last <= m.r.hard.commit {
+		if m.r.plan.urgent || m.last <= m.r.hard.Commit {
 			continue
 		}
 		if left := eagerQuorumTimeout - now.Sub(m.since); left <= 0 {
@@ -168,7 +170,7 @@ func (l *loop) sendDelayedAppends(match func(*replica) bool) {
 	for _, m := range b.messages {
 		if !match(m.r) {
 			rest = append(rest, m)
-			b.bytes += dataBytes(m.m.GetEntries())
+			b.bytes += raftlog.DataBytes(m.m.GetEntries())
 		} else if !m.r.stopped {
 			l.bufferMessage(m.r, m.m)
 		}

@@ -33,7 +33,7 @@ func (h *Host) LeaderHint(group uint32) (drive id.Drive, ok bool) {
 // setLeaderHint records the drive of the leader that r follows. A zero drive ID means that there is
 // no leader.
 func (h *Host) setLeaderHint(r *replica, drive id.Drive) {
-	if before := r.hint.Swap(&leaderHint{r.hard.term, drive}); before == nil || before.drive != drive {
+	if before := r.hint.Swap(&leaderHint{r.hard.Term, drive}); before == nil || before.drive != drive {
 		h.notifyLeaderChange()
 	}
 }
@@ -54,7 +54,7 @@ func (r *replica) memberDrive(raftID uint64) (id.Drive, bool) {
 	if raftID == raft.None {
 		return id.Drive{}, false
 	}
-	drive, ok := r.config.members[raftID]
+	drive, ok := r.config.Members[raftID]
 	if !ok {
 		drive, ok = r.peers[raftID]
 	}

@@ -47,16 +47,16 @@ func (l *loop) maybeTransferLeadership(r *replica, forceReason string) {
 	if reason != "" {
 		next = l.bestTransferTarget(r, required)
 	}
-	if next == raft.None || !required && r.isBusy() || l.tick < l.crashed[r.config.members[next]] {
+	if next == raft.None || !required && r.isBusy() || l.tick < l.crashed[r.config.Members[next]] {
 		return
 	}
-	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "transferring leadership", "group", r.group, "drive", l.drive.ID, "to", r.config.members[next], "why", reason)
+	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "transferring leadership", "group", r.group, "drive", l.drive.ID, "to", r.config.Members[next], "why", reason)
 	l.transferLeadership(r, next)
 }
 
 // isBusy reports whether a leader is changing members or sending snapshots, which a new leader
 // would have to restart.
-func (r *replica) isBusy() bool { return r.config.isJoint() || len(r.sending) > 0 }
+func (r *replica) isBusy() bool { return r.config.IsJoint() || len(r.sending) > 0 }
 
 // stepDownReason returns the reason why the leader r should step down, or "" if there is none. If
 // required is true, any eligible member may take over. Otherwise the new leader must have a
@@ -91,7 +91,7 @@ func (l *loop) stepDownReason(r *replica) (reason string, required bool) {
 //  3. ring order, which spreads the groups of one drive over all other drives.
 func (l *loop) bestTransferTarget(r *replica, required bool) (best uint64) {
 	var bestPenalty, bestMatch uint64
-	voters, matches := r.config.voters(), l.eligibleLeaders(r)
+	voters, matches := r.config.Voters(), l.eligibleLeaders(r)
 	if !required {
 		l.dropSlowerCandidates(r, matches)
 	}
@@ -115,7 +115,7 @@ func (l *loop) eligibleLeaders(r *replica) map[uint64]uint64 {
 	}
 	for _, m := range l.leaderView(r).Members {
 		switch other := l.host.driveLoop(m.Drive); {
-		case m.RaftID == r.id || !slices.Contains(r.config.conf.Voters, m.RaftID) || !m.isReplicating():
+		case m.RaftID == r.id || !slices.Contains(r.config.Conf.Voters, m.RaftID) || !m.IsReplicating():
 		case !m.Active || m.Lost || m.Restoring:
 		case other != nil && other.resigning.Load():
 		default:
@@ -130,7 +130,7 @@ func (l *loop) eligibleLeaders(r *replica) map[uint64]uint64 {
 // penalties: a member repeats its decline every second while the cause persists, so an older
 // decline may be obsolete even though it has not expired.
 func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
-	switch drive := r.config.members[raftID]; {
+	switch drive := r.config.Members[raftID]; {
 	case l.declined[drive] > l.tick:
 		return l.declined[drive]
 	case l.isDraining(drive), l.isFallback(drive), l.slow[drive]:
@@ -149,13 +149,13 @@ func (l *loop) preferredLeader(r *replica) uint64 {
 	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < minTenureTicks {
 		return raft.None
 	}
-	for _, raftID := range r.config.voters() {
+	for _, raftID := range r.config.Voters() {
 		if raftID == r.id {
 			break
 		}
 		if l.leaderPenalty(r, raftID) == 0 {
 			r.preferred = raftID
-			if l.eligibleLeaders(r)[raftID] == r.st.lastIndex() {
+			if l.eligibleLeaders(r)[raftID] == r.st.Last() {
 				return raftID
 			}
 			break
@@ -224,9 +224,9 @@ type applyProgress struct{ applied, since uint64 }
 // turn.
 func (l *loop) probeApplyStall(r *replica) bool {
 	applied := r.applied.Load()
-	if applied >= r.hard.commit || applied != r.applyProgress.applied {
+	if applied >= r.hard.Commit || applied != r.applyProgress.applied {
 		r.applyProgress = applyProgress{applied, l.tick}
-		if applied == r.st.lastIndex() && l.isLogStalled() {
+		if applied == r.st.Last() && l.isLogStalled() {
 			_ = l.proposeEmptyEntry(r) // the group is idle, so test whether the followers can commit an entry
 		}
 		return false

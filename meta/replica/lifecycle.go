@@ -10,25 +10,21 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/telemetry"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 )
 
 // writeTombstone records in the log that a raft ID must never run on this drive again.
 func (l *loop) writeTombstone(group uint32, raftID uint64, lost bool) {
-	if raftID >= l.tombstones[group].raftID {
-		l.tombstones[group] = tombstone{raftID, lost}
+	if raftID >= l.tombstones[group].RaftID {
+		l.tombstones[group] = raftlog.Tombstone{RaftID: raftID, Lost: lost}
 	}
 	l.tombstoneSegment = 0
 	b := l.currentBatch()
 	b.urgent = true
-	l.tombstones[group].write(&b.record, group)
-}
-
-func (t tombstone) write(w *recordWriter, group uint32) {
-	s := section{flags: isDead, group: group, raftID: t.raftID}
-	if t.lost {
-		s.flags |= isLost
-	}
-	w.beginSection(&s, 0)
+	l.tombstones[group].Write(&b.record, group)
 }
 
 // deleteReplicaState writes a tombstone to the log. Once the tombstone is durable, it deletes the
@@ -49,10 +45,10 @@ func (l *loop) dropReplica(r *replica, reason string) {
 
 // onRemovalNotice drops r if m reports its removal. r may be nil.
 func (l *loop) onRemovalNotice(r *replica, m *Message) {
-	if r == nil || r.id != m.Gone || m.Generation < generation(r.hard.term) {
+	if r == nil || r.id != m.Gone || m.Generation < generation(r.hard.Term) {
 		return
 	}
-	if r.isLeader() && m.Generation > generation(r.hard.term) {
+	if r.isLeader() && m.Generation > generation(r.hard.Term) {
 		l.cfg.Logger.Error("drives that were declared lost have run a metadata group on their own; any changes that they accepted are lost", "group", r.group, "drive", l.drive.ID)
 	}
 	l.dropReplica(r, "removed from the group")
@@ -110,11 +106,11 @@ type haltedReplica struct {
 func (a *applier) deleteState(r *replica) error {
 	txn := a.kv.Begin(true)
 	defer txn.Discard()
-	st, err := loadState(txn, r.group)
-	if err != nil || st == nil || st.raftID > r.id {
+	st, err := raftstate.Load(txn, r.group)
+	if err != nil || st == nil || st.RaftID > r.id {
 		return err
 	}
-	for _, key := range [][]byte{configKey(r.group), appliedKey(r.group), forcedKey(r.group)} {
+	for _, key := range [][]byte{raftstate.ConfigKey(r.group), raftstate.AppliedKey(r.group), raftstate.ForcedKey(r.group)} {
 		if err := txn.Delete(key); err != nil {
 			return err
 		}
@@ -122,7 +118,7 @@ func (a *applier) deleteState(r *replica) error {
 	if err := txn.Commit(); err != nil {
 		return err
 	}
-	a.l.scheduleSweep(st.rangeID)
+	a.l.scheduleSweep(st.RangeID)
 	return nil
 }
 
@@ -138,11 +134,11 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 		return nil
 	}
 	// Never replace a leader, because it may hold the last copy of the state.
-	if !m.Learner || to <= l.tombstones[m.Group].raftID || m.Group > l.cfg.Groups || old != nil && old.isLeader() {
+	if !m.Learner || to <= l.tombstones[m.Group].RaftID || m.Group > l.cfg.Groups || old != nil && old.isLeader() {
 		return nil
 	}
 	if old != nil {
-		if generation(m.Raft.GetTerm()) < generation(old.hard.term) {
+		if generation(m.Raft.GetTerm()) < generation(old.hard.Term) {
 			return nil
 		}
 		l.dropReplica(old, "replaced by a new replica")
@@ -151,14 +147,14 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 		delete(l.halted, m.Group)
 		l.deleteReplicaState(m.Group, h.raftID)
 	}
-	r := &replica{group: m.Group, id: to, config: emptyConfig(), st: &storage{log: l.log, cacheLimit: l.cfg.CacheBytes}}
-	r.st.snapshot = r.snapshotMetadata
+	r := &replica{group: m.Group, id: to, config: raftgroup.EmptyConfig(), st: &raftlog.Storage{Log: l.log, CacheLimit: l.cfg.CacheBytes}}
+	r.st.SnapshotFunc = r.snapshotMetadata
 	if err := r.initRaftNode(l.cfg, 0); err != nil {
 		l.cfg.Logger.Error("cannot create a replica", "drive", l.drive.ID, "group", m.Group, "error", err)
 		return nil
 	}
 	l.registerReplica(r)
 	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "replica created", "drive", l.drive.ID, "group", m.Group, "raft_id", to)
-	l.writeStorageMessage(r, &pb.Message{}, &entryID{})
+	l.writeStorageMessage(r, &pb.Message{}, &history.EntryID{})
 	return r
 }

@@ -1,13 +1,15 @@
 package replica
 
+import "holdfast/meta/raftgroup"
+
 // If a quorum of a group's members is in one process, a read does not need a round of heartbeats.
 // The leader can inspect their terms directly.
 
 // publishHardState makes the term and the commit index visible to other goroutines. It must be
 // called before a vote for that term is sent.
 func (r *replica) publishHardState() {
-	r.term.Store(r.hard.term)
-	r.committed.Store(r.hard.commit)
+	r.term.Store(r.hard.Term)
+	r.committed.Store(r.hard.Commit)
 }
 
 // confirmLocally reports whether a read can proceed without a round of heartbeats. This requires
@@ -18,11 +20,11 @@ func (r *replica) publishHardState() {
 // confirmLocally returns false in a joint configuration. A concurrent membership change is safe,
 // because the quorums of consecutive configurations overlap.
 func (h *Host) confirmLocally(lead *leadership) bool {
-	if !lead.ready || lead.config.isJoint() || lead.l.runningReplica(lead.r.group) != lead.r {
+	if !lead.ready || lead.config.IsJoint() || lead.l.runningReplica(lead.r.group) != lead.r {
 		return false
 	}
-	confirmed := isQuorum(lead.config.conf.GetVoters(), func(voter uint64) bool {
-		l := h.driveLoop(lead.config.members[voter])
+	confirmed := raftgroup.IsQuorum(lead.config.Conf.GetVoters(), func(voter uint64) bool {
+		l := h.driveLoop(lead.config.Members[voter])
 		if l == nil {
 			return false
 		}

@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/vfs"
 	"holdfast/meta/client"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/node/drive/log"
 	"holdfast/proto/metapb"
@@ -64,7 +65,7 @@ func newLoggedDrive(t testing.TB, n int, files map[string][]byte) *loggedDrive {
 func (d *loggedDrive) Handle() replica.DriveHandle {
 	h := d.Drive.Handle()
 	config := log.Config{FS: d.fs, Dir: loggedDir, Identity: d.ID.String(), SegmentBytes: 4096}
-	h.OpenLog = func(replay replica.Replay) (_ replica.Log, err error) {
+	h.OpenLog = func(replay raftlog.Replay) (_ raftlog.Log, err error) {
 		if d.log, err = log.Open(config, log.Pos{}, replay); err != nil {
 			return nil, err
 		}
@@ -76,7 +77,7 @@ func (d *loggedDrive) Handle() replica.DriveHandle {
 			d.kept = cleanShutdownState{}
 		}
 	}
-	h.ResumeLog = func(accept func([]byte) error) replica.Log {
+	h.ResumeLog = func(accept func([]byte) error) raftlog.Log {
 		if d.kept.summary == nil || accept(d.kept.summary) != nil {
 			return nil
 		}

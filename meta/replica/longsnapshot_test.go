@@ -12,23 +12,24 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/testsupport/replicatest"
+	"holdfast/meta/raftstate"
 	"holdfast/meta/replica"
 )
 
 // chunkedKV calls a hook before it commits a snapshot chunk. It recognizes chunks by their large
 // values.
 type chunkedKV struct {
-	replica.KV
+	raftstate.KV
 	hook func()
 }
 
 type chunkedTxn struct {
-	replica.Txn
+	raftstate.Txn
 	hook  func()
 	large bool
 }
 
-func (k chunkedKV) Begin(write bool) replica.Txn {
+func (k chunkedKV) Begin(write bool) raftstate.Txn {
 	return &chunkedTxn{Txn: k.KV.Begin(write), hook: k.hook}
 }
 

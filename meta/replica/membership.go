@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/telemetry"
+	"holdfast/meta/raftgroup"
 )
 
 const (
@@ -37,10 +38,10 @@ type membershipState struct {
 
 // onMembershipChange schedules the announcement of a new configuration, and queues notifications
 // for the removed members.
-func (r *replica) onMembershipChange(old *groupConfig) {
+func (r *replica) onMembershipChange(old *raftgroup.Config) {
 	r.membership.unannounced, r.membership.changed = true, true
-	for raftID, drive := range old.members {
-		if !r.config.isMember(raftID) {
+	for raftID, drive := range old.Members {
+		if !r.config.IsMember(raftID) {
 			r.queueRemovalNotice(raftID, drive)
 		}
 	}
@@ -66,24 +67,24 @@ func (l *loop) announceMembership(r *replica) {
 	}
 	if state.changed {
 		l.processDirty() // make sure that r.st has all entries appended so far
-		state.changed, state.announceIndex = false, r.st.lastIndex()+1
+		state.changed, state.announceIndex = false, r.st.Last()+1
 	}
-	if r.config.isJoint() || !r.isLeader() {
+	if r.config.IsJoint() || !r.isLeader() {
 		return
 	}
-	if r.st.lastIndex() < state.announceIndex {
+	if r.st.Last() < state.announceIndex {
 		_ = l.proposeEmptyEntry(r)
 		return
 	}
 	progress := r.node.Status().Progress
-	if !isQuorum(r.config.conf.Voters, func(voter uint64) bool { return progress[voter].Match >= state.announceIndex }) {
+	if !raftgroup.IsQuorum(r.config.Conf.Voters, func(voter uint64) bool { return progress[voter].Match >= state.announceIndex }) {
 		return
 	}
 	state.unannounced = false
 	for raftID, drive := range r.pendingRemovals {
 		notice := Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID}
 		l.out.add(notice) // the only form that releases up to 0.4.0 understand
-		if notice.Generation = generation(r.hard.term); notice.Generation > 0 {
+		if notice.Generation = generation(r.hard.Term); notice.Generation > 0 {
 			l.out.add(notice)
 		}
 	}
@@ -98,13 +99,13 @@ func (l *loop) finishMembershipChanges(r *replica) {
 	l.proposePlaceholder(r)
 	now, since := l.tick, &r.membership
 	switch {
-	case !r.config.isJoint():
+	case !r.config.IsJoint():
 		since.joint = 0
 	case since.joint == 0:
 		since.joint = now
 	case now-since.joint >= jointTimeoutTicks:
 		since.joint = now
-		if r.config.conf.GetAutoLeave() || slices.Contains(r.config.conf.Voters, r.id) {
+		if r.config.Conf.GetAutoLeave() || slices.Contains(r.config.Conf.Voters, r.id) {
 			l.proposeLeaveJoint(r)
 		} else {
 			// Let the next leader complete the change. If this leader removed itself and its
@@ -112,7 +113,7 @@ func (l *loop) finishMembershipChanges(r *replica) {
 			l.maybeTransferLeadership(r, "replica is being moved")
 		}
 	}
-	switch learners := r.config.transientLearners(); {
+	switch learners := r.config.TransientLearners(); {
 	case len(learners) == 0:
 		since.learner = 0
 	case since.learner == 0 || len(l.host.groups[r.group].moving) > 0:
@@ -120,7 +121,7 @@ func (l *loop) finishMembershipChanges(r *replica) {
 	case now-since.learner >= learnerTimeoutTicks:
 		since.learner = now
 		learner := learners[0]
-		l.cfg.Logger.Warn("removing unused learner", "group", r.group, "raft_id", learner, "drive", r.config.members[learner])
+		l.cfg.Logger.Warn("removing unused learner", "group", r.group, "raft_id", learner, "drive", r.config.Members[learner])
 		l.proposeConfChange(newConfProposal(r.group, singleChange(pb.ConfChangeRemoveNode, learner), nil))
 	}
 }

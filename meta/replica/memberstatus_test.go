@@ -8,13 +8,13 @@ import (
 
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/internal/testsupport/slowtest"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // memberOnHost returns the leader's status for the group's member on host i.
-func (s *sim) memberOnHost(group uint32, i int) replica.MemberStatus {
+func (s *sim) memberOnHost(group uint32, i int) raftgroup.MemberStatus {
 	members := s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group].Members
-	return members[slices.IndexFunc(members, func(m replica.MemberStatus) bool { return m.Drive == s.drives[i].ID })]
+	return members[slices.IndexFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == s.drives[i].ID })]
 }
 
 // Until a returning member has caught up, its group is not stable and no other drive may be

@@ -12,6 +12,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/raftgroup"
 )
 
 var (
@@ -43,7 +44,7 @@ func (h *Host) MoveReplica(ctx context.Context, group uint32, from, to id.Drive)
 // voter or a standby. Like MoveReplica, it must be called on the leader's host.
 func (h *Host) CancelMove(ctx context.Context, group uint32) error {
 	return h.changeMembership(ctx, group, func(_ context.Context, v *groupView) (bool, error) {
-		learners := v.config.transientLearners()
+		learners := v.config.TransientLearners()
 		if len(learners) > 0 {
 			h.proposeRoleChange(v, pb.ConfChangeRemoveNode, learners[0], nil, NoRole)
 		}
@@ -115,7 +116,7 @@ func (h *Host) stepUntilDone(ctx context.Context, group uint32, step func(*group
 // after a leader change.
 func (h *Host) recheckLearners(group uint32) {
 	h.postToLeader(group, func(_ *loop, r *replica) {
-		if len(r.config.conf.Learners) > 0 {
+		if len(r.config.Conf.Learners) > 0 {
 			r.membership.unannounced, r.membership.changed = true, true
 		}
 	})
@@ -124,26 +125,26 @@ func (h *Host) recheckLearners(group uint32) {
 // moveStep performs the next step of a move and reports whether the move is complete.
 func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (done bool, err error) {
 	group, c := v.Group, v.config
-	if c.isJoint() {
+	if c.IsJoint() {
 		return false, nil // Raft leaves the joint configuration automatically
 	}
-	for _, learner := range c.conf.Learners {
-		if c.isStandby(learner) && c.members[learner] != to {
+	for _, learner := range c.Conf.Learners {
+		if c.IsStandby(learner) && c.Members[learner] != to {
 			continue
 		}
 		// The learner is left over from another move, is lost, or cannot be created.
-		if c.members[learner] != to || v.member(learner).Lost || to == v.Leader {
+		if c.Members[learner] != to || v.member(learner).Lost || to == v.Leader {
 			return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeRemoveNode, learner), nil)
 		}
 	}
-	old := c.voterOnDrive(from)
+	old := c.VoterOnDrive(from)
 	if m := v.member(old); from == to && m.Active && !m.Lost {
 		return true, nil
 	}
-	learner := c.learnerOnDrive(to)
+	learner := c.LearnerOnDrive(to)
 	_, started := v.contacts[learner]
 	switch {
-	case c.voterOnDrive(to) != 0 && from != to: // the target already has a voter, which the learner would replace
+	case c.VoterOnDrive(to) != 0 && from != to: // the target already has a voter, which the learner would replace
 		if old == 0 {
 			return true, nil
 		}
@@ -157,7 +158,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, kind.New(kind.Conflict, "cannot rebuild a replica of group %d on drive %s: the group would lose its quorum", group, from)
 	case learner == 0 && from == to && !v.hasQuorumWithout(old, true):
 		return false, nil
-	case learner == 0 && v.LeaderRaftID == old && len(c.conf.Voters) > 1:
+	case learner == 0 && v.LeaderRaftID == old && len(c.Conf.Voters) > 1:
 		// Transfer leadership first, while the group is still stable. If the new leader is on
 		// another host, that host performs the whole move.
 		h.requestStepDown(group)
@@ -166,10 +167,10 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		if h.driveLoop(to) == nil && h.cfg.Transport == nil {
 			return false, fmt.Errorf("replica: drive %s not found on this host", to)
 		}
-		return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeAddLearnerNode, c.next), encodeAddedMember(c.next, to))
+		return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeAddLearnerNode, c.Next), raftgroup.EncodeAddedMember(c.Next, to))
 	case !v.isCaughtUp(learner) || v.member(learner).Uninformed:
 		return false, nil
-	case v.LeaderRaftID == old && len(c.conf.Voters) > 1:
+	case v.LeaderRaftID == old && len(c.Conf.Voters) > 1:
 		h.requestStepDown(group)
 		return false, nil
 	}
@@ -187,19 +188,6 @@ func newConfProposal(group uint32, changes []*pb.ConfChangeSingle, addedMember [
 	p := newProposal(group, nil)
 	p.conf = &pb.ConfChangeV2{Transition: pb.ConfChangeTransitionAuto.Enum(), Changes: changes, Context: addedMember}
 	return p
-}
-
-func (c *groupConfig) voterOnDrive(d id.Drive) uint64   { return c.findOnDrive(d, c.conf.Voters) }
-func (c *groupConfig) learnerOnDrive(d id.Drive) uint64 { return c.findOnDrive(d, c.conf.Learners) }
-
-// findOnDrive returns the first of raftIDs that is on drive d, or 0 if there is none.
-func (c *groupConfig) findOnDrive(d id.Drive, raftIDs []uint64) uint64 {
-	for _, raftID := range raftIDs {
-		if c.members[raftID] == d {
-			return raftID
-		}
-	}
-	return 0
 }
 
 // commitConfChange proposes a configuration change and waits until the leader has applied it.

@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta/client"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -179,7 +180,7 @@ func TestReplicasMoveBetweenHosts(t *testing.T) {
 			from := members[round%3].Drive // includes the leader's drive
 			var to id.Drive
 			for _, d := range s.drives {
-				if !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
+				if !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 					to = d.ID
 				}
 			}
@@ -344,7 +345,7 @@ func TestGroupLeavesJointConfigAfterLeaderCrash(t *testing.T) {
 			members := s.host(lead).Status(t.Context()).Groups[1].Members
 			var from, to id.Drive
 			for _, d := range s.drives {
-				if !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
+				if !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 					to = d.ID
 				}
 			}
@@ -392,7 +393,7 @@ func TestRemovedMemberVotesUntilChangeIsAnnounced(t *testing.T) {
 		members := h.Status(t.Context()).Groups[1].Members
 		var from, to id.Drive
 		for _, d := range s.drives {
-			if !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
+			if !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 				to = d.ID
 			} else if s.hostIndex(d.ID) != lead {
 				from = d.ID
@@ -441,7 +442,7 @@ func TestGroupLeavesJointConfigAfterFailedTransfer(t *testing.T) {
 		members := h.Status(t.Context()).Groups[1].Members
 		for _, d := range s.drives {
 			switch {
-			case !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }):
+			case !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }):
 				in = d.ID
 			case s.hostIndex(d.ID) != lead:
 				others = append(others, d.ID)
@@ -489,7 +490,7 @@ func TestUnusedLearnerIsReportedAndRemoved(t *testing.T) {
 		members := h.Status(t.Context()).Groups[1].Members
 		var in, out id.Drive
 		for _, d := range s.drives {
-			if !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
+			if !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 				in = d.ID
 			} else {
 				out = d.ID

@@ -9,38 +9,40 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/vfs"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 	"holdfast/node/drive/log"
 )
 
 // openedDrive is a drive whose log has been replayed but whose replicas have not been created yet.
 type openedDrive struct {
 	l      *loop
-	rec    *recovery
-	kv     map[uint32]*kvState
+	rec    *raftlog.Replayer
+	kv     map[uint32]*raftstate.State
 	ranges []uint64
 }
 
 // openDrive reads the replica states from a drive's KV and replays its log.
 func openDrive(h *Host, d DriveHandle) (*openedDrive, error) {
 	l := newLoop(h, d)
-	kv, ranges, err := loadAllStates(d.KV, h.cfg.Groups)
+	kv, ranges, err := raftstate.LoadAll(d.KV, h.cfg.Groups)
 	if err != nil {
 		return nil, fmt.Errorf("replica: drive %s: read state: %w", d.ID, err)
 	}
-	rec := newRecovery(kv, h.cfg.CacheBytes)
+	rec := raftlog.NewReplayer(kv, h.cfg.CacheBytes)
 	if d.ResumeLog != nil {
-		l.log = d.ResumeLog(rec.loadSummary)
+		l.log = d.ResumeLog(rec.LoadSummary)
 	}
 	if l.log == nil {
-		rec = newRecovery(kv, h.cfg.CacheBytes) // discard any partial state from a rejected summary
-		if l.log, err = d.OpenLog(rec.replayRecord); err != nil {
+		rec = raftlog.NewReplayer(kv, h.cfg.CacheBytes) // discard any partial state from a rejected summary
+		if l.log, err = d.OpenLog(rec.ReplayRecord); err != nil {
 			if l.log, err = l.replaceLog(rec, err); err != nil {
 				return nil, err
 			}
 		}
 	}
-	maps.Copy(l.tombstones, rec.tombstones)    // at most one of the two maps has entries; see replaceLog
-	if len(rec.groups)+len(l.tombstones) > 0 { // a new drive has not acknowledged anything
+	maps.Copy(l.tombstones, rec.Tombstones)    // at most one of the two maps has entries; see replaceLog
+	if len(rec.Groups)+len(l.tombstones) > 0 { // a new drive has not acknowledged anything
 		l.startVoteDelay()
 	}
 	return &openedDrive{l, rec, kv, ranges}, nil
@@ -48,8 +50,8 @@ func openDrive(h *Host, d DriveHandle) (*openedDrive, error) {
 
 // hasStarted reports whether the drive holds anything other than bootstrap records.
 func (o *openedDrive) hasStarted() bool {
-	for _, g := range o.rec.groups {
-		if g.hasStarted() {
+	for _, g := range o.rec.Groups {
+		if g.HasStarted() {
 			return true
 		}
 	}
@@ -65,31 +67,31 @@ func (o *openedDrive) restoreReplicas() {
 		l.nextRange.Store(max(l.nextRange.Load(), rangeID))
 	}
 	for _, st := range o.kv {
-		l.nextRange.Store(max(l.nextRange.Load(), st.rangeID))
+		l.nextRange.Store(max(l.nextRange.Load(), st.RangeID))
 	}
-	states, lost := map[uint32]*kvState{}, map[uint32]error{}
-	for group, g := range o.rec.groups {
-		st, err := g.reconcile(o.kv[group])
+	states, lost := map[uint32]*raftstate.State{}, map[uint32]error{}
+	for group, g := range o.rec.Groups {
+		st, err := g.Reconcile(o.kv[group])
 		states[group], lost[group] = st, err
-		if err != nil || st.rangeID != 0 || g.stateLost {
+		if err != nil || st.RangeID != 0 || g.StateLost {
 			continue
 		}
 		// The KV has no state for this replica, because the replica is new or its state was never
 		// flushed.
-		st.rangeID = l.newRangeID()
+		st.RangeID = l.newRangeID()
 		if err := l.storeState(group, *st); err != nil {
 			// Report a drive error, which stops the loop before it does any work.
 			l.apply.reportResult(applyResult{driveErr: fmt.Errorf("replica: drive %s: store replica state: %w", l.drive.ID, err)})
 			return
 		}
 	}
-	for group, g := range o.rec.groups {
+	for group, g := range o.rec.Groups {
 		err := lost[group]
 		if err == nil {
 			err = l.restoreReplica(group, g, states[group])
 		}
 		if err != nil {
-			l.markReplicaLost(group, g.raftID, err)
+			l.markReplicaLost(group, g.RaftID, err)
 		}
 	}
 	owned := map[uint64]bool{}
@@ -97,15 +99,15 @@ func (o *openedDrive) restoreReplicas() {
 		owned[r.rangeID.Load()] = true
 	}
 	for group, st := range o.kv {
-		if r := l.replicas[group]; r != nil && r.id >= st.raftID {
+		if r := l.replicas[group]; r != nil && r.id >= st.RaftID {
 			continue
 		}
-		if d := l.tombstones[group]; d.raftID >= st.raftID && !d.lost {
-			l.deleteReplicaState(group, st.raftID) // the replica was dropped, but the deletion was not flushed
+		if d := l.tombstones[group]; d.RaftID >= st.RaftID && !d.Lost {
+			l.deleteReplicaState(group, st.RaftID) // the replica was dropped, but the deletion was not flushed
 			continue
 		}
-		owned[st.rangeID] = true
-		l.markReplicaLost(group, st.raftID, fmt.Errorf("%w: the replica's log is missing", errReplicaLost))
+		owned[st.RangeID] = true
+		l.markReplicaLost(group, st.RaftID, fmt.Errorf("%w: the replica's log is missing", raftlog.ErrReplicaLost))
 	}
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }
@@ -121,7 +123,7 @@ func (l *loop) markReplicaLost(group uint32, raftID uint64, err error) {
 
 // replaceLog replaces a corrupt log with an empty one. All replicas on the drive are marked as
 // lost, because their earlier votes are no longer known.
-func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
+func (l *loop) replaceLog(rec *raftlog.Replayer, cause error) (raftlog.Log, error) {
 	d := l.drive
 	if d.ResetLog == nil || !errors.Is(cause, log.ErrCorrupt) && !errors.Is(cause, vfs.ErrUnreadable) {
 		return nil, fmt.Errorf("replica: drive %s: open raft log: %w", d.ID, cause)
@@ -130,70 +132,50 @@ func (l *loop) replaceLog(rec *recovery, cause error) (Log, error) {
 		return nil, fmt.Errorf("replica: drive %s: reset raft log: %w", d.ID, err)
 	}
 	l.cfg.Logger.Error("the raft log is corrupt; rebuilding its metadata replicas", "drive", d.ID, "error", cause)
-	for group, g := range rec.groups {
-		if kv := rec.kvStates[group]; kv == nil || kv.raftID < g.raftID {
-			l.markReplicaLost(group, g.raftID, cause)
+	for group, g := range rec.Groups {
+		if kv := rec.States[group]; kv == nil || kv.RaftID < g.RaftID {
+			l.markReplicaLost(group, g.RaftID, cause)
 		}
 	}
-	for group, d := range rec.tombstones {
-		if d.raftID > l.tombstones[group].raftID {
-			l.writeTombstone(group, d.raftID, d.lost)
+	for group, d := range rec.Tombstones {
+		if d.RaftID > l.tombstones[group].RaftID {
+			l.writeTombstone(group, d.RaftID, d.Lost)
 		}
 	}
-	rec.groups, rec.tombstones = map[uint32]*recoveredReplica{}, map[uint32]tombstone{}
-	return d.OpenLog(rec.replayRecord)
-}
-
-func loadAllStates(kv KV, groups uint32) (map[uint32]*kvState, []uint64, error) {
-	txn := kv.Begin(false)
-	defer txn.Discard()
-	states := map[uint32]*kvState{}
-	for group := range groups + 1 {
-		st, err := loadState(txn, group)
-		if err != nil {
-			return nil, nil, err
-		}
-		if st == nil {
-			continue
-		}
-		if st.forced, err = loadLostMembers(txn, group, st); err != nil {
-			return nil, nil, err
-		}
-		states[group] = st
-	}
-	return states, listRangeIDs(txn), txn.Err()
+	rec.Groups, rec.Tombstones = map[uint32]*raftlog.Replica{}, map[uint32]raftlog.Tombstone{}
+	return d.OpenLog(rec.ReplayRecord)
 }
 
 // restoreReplica creates and registers one replica from its recovered log and state.
-func (l *loop) restoreReplica(group uint32, recovered *recoveredReplica, state *kvState) error {
-	r := &replica{group: group, id: recovered.raftID, st: &recovered.st, hard: recovered.hard, persisted: recovered.hard, config: state.config, baseConfig: recovered.config}
-	r.st.log, r.st.snapshot = l.log, r.snapshotMetadata
-	if r.gap = recovered.gap; r.gap != nil {
+func (l *loop) restoreReplica(group uint32, recovered *raftlog.Replica, state *raftstate.State) error {
+	r := &replica{group: group, id: recovered.RaftID, st: &recovered.Storage, hard: recovered.Hard, persisted: recovered.Hard, config: state.Config, baseConfig: recovered.Config}
+	r.st.Log, r.st.SnapshotFunc = l.log, r.snapshotMetadata
+	if r.gap = recovered.Gap; r.gap != nil {
 		l.cfg.Logger.Warn("raft log has a gap after a failed write; dropped the later entries",
-			"drive", l.drive.ID, "group", group, "last_kept", r.st.lastIndex(), "last_dropped", r.gap.floor.index)
+			"drive", l.drive.ID, "group", group, "last_kept", r.st.Last(), "last_dropped", r.gap.Floor.Index)
 	}
-	if recovered.stateLost {
+	if recovered.StateLost {
 		return l.restoreWithoutState(r, state)
 	}
-	r.lostMembers = state.forced
-	r.applied.Store(state.applied.index)
-	r.raftApplied, r.installed = state.applied.index, state.installed
-	r.rangeID.Store(state.rangeID)
-	if err := r.initRaftNode(l.cfg, state.applied.index); err != nil {
+	r.lostMembers = state.Forced
+	r.applied.Store(state.Applied.Index)
+	r.raftApplied, r.installed = state.Applied.Index, state.Installed
+	r.rangeID.Store(state.RangeID)
+	if err := r.initRaftNode(l.cfg, state.Applied.Index); err != nil {
 		return err
 	}
 	l.registerReplica(r)
-	if recovered.logBehindSnapshot {
-		l.writeStorageMessage(r, &pb.Message{}, &state.applied)
+	if recovered.LogBehindSnapshot {
+		l.writeStorageMessage(r, &pb.Message{}, &state.Applied)
 	}
 	l.markDirty(r)
 	return nil
 }
 
-func (l *loop) storeState(group uint32, state kvState) error {
+func (l *loop) storeState(group uint32, state raftstate.State) error {
 	txn := l.drive.KV.Begin(true)
 	defer txn.Discard()
-	if err := saveState(txn, group, state); err != nil {
+	if err := raftstate.Save(txn, group, state); err != nil {
 		return err
 	}
 	return txn.Commit()

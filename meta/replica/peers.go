@@ -22,15 +22,15 @@ func (l *loop) recordContact(r *replica, senderID uint64, drive id.Drive) bool {
 	if r.isLeader() {
 		now := peerContact{l.tick, r.contacts[senderID].catchUpIndex}
 		if !l.isActive(r, senderID) {
-			now.catchUpIndex = r.st.lastIndex()
+			now.catchUpIndex = r.st.Last()
 		}
 		r.contacts[senderID] = now
 	}
-	if r.config.wasRemoved(senderID) || r.votesOnBehalfOf(senderID) {
+	if r.config.WasRemoved(senderID) || r.votesOnBehalfOf(senderID) {
 		r.queueRemovalNotice(senderID, drive)
 		return false
 	}
-	if !r.config.isMember(senderID) {
+	if !r.config.IsMember(senderID) {
 		if r.peers == nil {
 			r.peers = make(map[uint64]id.Drive)
 		}
@@ -45,9 +45,9 @@ func (r *replica) initLeaderState(tick uint64) {
 	r.reportedLost, r.awaitingState, r.removalApproved, r.pendingRemovals = map[uint64]bool{}, map[uint64]uint64{}, map[id.Drive]uint64{}, map[uint64]id.Drive{}
 	r.membership, r.applyProgress = membershipState{unannounced: true, changed: true}, applyProgress{}
 	r.leaderSince, r.preferred, r.heartbeatsAligned, r.probes, r.pendingCommit = tick, 0, false, &probeHistory{}, pendingCommit{}
-	r.contacts = make(map[uint64]peerContact, len(r.config.members))
+	r.contacts = make(map[uint64]peerContact, len(r.config.Members))
 	r.standbys = nil
-	for _, raftID := range append(r.config.voters(), r.config.standbys...) {
+	for _, raftID := range append(r.config.Voters(), r.config.Standbys...) {
 		r.contacts[raftID] = peerContact{tick: tick}
 	}
 }
@@ -63,7 +63,7 @@ func (l *loop) isActive(r *replica, raftID uint64) bool {
 // onReplicaLost records a member's report that it is lost.
 func (r *replica) onReplicaLost(m *Message) {
 	from := m.Control.From
-	if r.isLeader() && r.config.members[from] == m.From {
+	if r.isLeader() && r.config.Members[from] == m.From {
 		r.reportedLost[from] = true
 	}
 }
@@ -82,7 +82,7 @@ func (l *loop) replyReplicaLost(m *Message) {
 	}
 	to := m.Raft.GetTo()
 	acknowledged := m.Raft.GetType() == pb.MsgHeartbeat && m.Raft.GetCommit() > 0
-	if l.halted[m.Group].raftID >= to || l.tombstones[m.Group].raftID >= to || !m.Learner || acknowledged {
+	if l.halted[m.Group].raftID >= to || l.tombstones[m.Group].RaftID >= to || !m.Learner || acknowledged {
 		l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: &Control{Kind: ReplicaLost, From: to, To: m.Raft.GetFrom()}})
 	}
 }

@@ -10,6 +10,8 @@ import (
 
 	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -24,7 +26,7 @@ func (h *Host) Propose(ctx context.Context, group uint32, data []byte) (*metapb.
 // command cannot enter the log in a later term, so a caller that gets no response can determine the
 // result with ResolveOutcome.
 func (h *Host) ProposeInTerm(ctx context.Context, group uint32, term uint64, data []byte) (*metapb.Result, error) {
-	if len(data) == 0 || len(data) > MaxCommand {
+	if len(data) == 0 || len(data) > raftlog.MaxCommand {
 		return nil, fmt.Errorf("replica: invalid command size: %d bytes", len(data))
 	}
 	lead := h.localLeader(group)
@@ -153,7 +155,7 @@ func (l *loop) viewRange(r *replica, f func(fsm.Reader) error) error {
 		if l.runningReplica(r.group) != r { // the replica was dropped, and its range may be partly deleted
 			return ErrReadLost
 		}
-		err := f(queryReader{&rangeStore{txn: txn, prefix: rangePrefix(rangeID)}, &r.deleted})
+		err := f(queryReader{&raftstate.RangeStore{Txn: txn, Prefix: raftstate.RangePrefix(rangeID)}, &r.deleted})
 		if txnErr := txn.Err(); txnErr != nil {
 			r.tablesCorrupt.Store(true)
 			return txnErr
@@ -181,7 +183,7 @@ func (h *Host) ResolveOutcome(ctx context.Context, unknown *UnknownOutcomeError)
 	}
 	kept, found := lead.r.results.lookup(unknown.Index)
 	switch {
-	case found && kept.at.term == unknown.Term:
+	case found && kept.at.Term == unknown.Term:
 		return kept.result, true, nil
 	case found:
 		return nil, true, nil // a different entry was committed at this index

@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/nodetest"
 	"holdfast/internal/testsupport/slowtest"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -52,8 +52,8 @@ func (s *rebalanceSim) joinHost(host int) {
 }
 
 // groupStatuses returns the status of each group, as reported by its most recent leader.
-func (s *rebalanceSim) groupStatuses(ctx context.Context) []replica.GroupStatus {
-	all := make([]replica.GroupStatus, s.cfg.Groups+1)
+func (s *rebalanceSim) groupStatuses(ctx context.Context) []raftgroup.GroupStatus {
+	all := make([]raftgroup.GroupStatus, s.cfg.Groups+1)
 	for i := range s.hosts {
 		for g, st := range s.host(i).Status(ctx).Groups {
 			if !st.Leader.IsZero() && st.Term >= all[g].Term {

@@ -6,11 +6,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
-func (s *sim) groupStatus(group uint32) replica.GroupStatus {
+func (s *sim) groupStatus(group uint32) raftgroup.GroupStatus {
 	return s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group]
 }
 

@@ -10,6 +10,10 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/telemetry"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 )
 
 // Refilling a replica that has lost its state. A replica that has lost its KV tables still has its
@@ -34,12 +38,12 @@ type refillState struct {
 const maxMismatched = 64
 
 // restoreWithoutState registers a replica that has a log but no state.
-func (l *loop) restoreWithoutState(r *replica, st *kvState) error {
+func (l *loop) restoreWithoutState(r *replica, st *raftstate.State) error {
 	r.stateLost, r.refillWaitTick = true, l.tick
-	r.rangeID.Store(st.rangeID) // the stale range is deleted when a snapshot replaces it
+	r.rangeID.Store(st.RangeID) // the stale range is deleted when a snapshot replaces it
 	// Keep the entire log, because a candidate's snapshot can be older than the local commit index.
-	r.raftApplied, r.flushed = r.hard.commit, r.st.base.index
-	if err := r.initRaftNode(l.cfg, r.hard.commit); err != nil {
+	r.raftApplied, r.flushed = r.hard.Commit, r.st.Base.Index
+	if err := r.initRaftNode(l.cfg, r.hard.Commit); err != nil {
 		return err
 	}
 	l.registerReplica(r)
@@ -67,8 +71,8 @@ func (r *replica) acceptsAppend(m *Message) bool {
 	if m.Learner || r.refilling {
 		return false
 	}
-	if base := &r.st.base; base.term == 0 && base.index == m.Raft.GetIndex() && m.Raft.GetTerm() >= r.hard.term {
-		base.term = m.Raft.GetLogTerm() // a truncated entry was committed, so every leader has the same term for it
+	if base := &r.st.Base; base.Term == 0 && base.Index == m.Raft.GetIndex() && m.Raft.GetTerm() >= r.hard.Term {
+		base.Term = m.Raft.GetLogTerm() // a truncated entry was committed, so every leader has the same term for it
 	}
 	return true
 }
@@ -77,9 +81,9 @@ func (r *replica) acceptsAppend(m *Message) bool {
 // replica's log. Raft does not let the replica vote for such a candidate, and the group may have no
 // other candidate. With the snapshot, this replica can become leader itself.
 func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
-	last := r.st.lastIndex()
+	last := r.st.Last()
 	term, err := r.st.Term(last)
-	if m.Raft.GetIndex() < r.st.base.index { // the local log starts after any snapshot that this candidate could send
+	if m.Raft.GetIndex() < r.st.Base.Index { // the local log starts after any snapshot that this candidate could send
 		return
 	}
 	if err != nil || cmp.Or(cmp.Compare(m.Raft.GetLogTerm(), term), cmp.Compare(m.Raft.GetIndex(), last)) >= 0 {
@@ -91,7 +95,7 @@ func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 // offerState makes a standby without a leader offer its state to the voters. If no voter has state,
 // there is no candidate to request it from, and the voters do not know the other members.
 func (l *loop) offerState(r *replica) {
-	if r.lead != raft.None || !r.config.isStandby(r.id) || len(r.lostMembers) > 0 {
+	if r.lead != raft.None || !r.config.IsStandby(r.id) || len(r.lostMembers) > 0 {
 		return
 	}
 	index := r.applied.Load()
@@ -99,9 +103,9 @@ func (l *loop) offerState(r *replica) {
 	if err != nil {
 		return
 	}
-	for _, voter := range r.config.voters() {
+	for _, voter := range r.config.Voters() {
 		offer := &Control{Kind: StateOffer, From: r.id, To: voter, Index: index, Term: term}
-		l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.members[voter], Control: offer})
+		l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.Members[voter], Control: offer})
 	}
 }
 
@@ -115,7 +119,7 @@ func (l *loop) onStateOffer(r *replica, m *Message) {
 	if r.isReceivingState() {
 		r.refill.offerTick = l.tick
 	}
-	if !r.stateLost || l.tick < r.refill.offerTick+pause || !r.st.continuesFrom(entryID{c.Index, c.Term}) {
+	if !r.stateLost || l.tick < r.refill.offerTick+pause || !r.st.ContinuesFrom(history.EntryID{Index: c.Index, Term: c.Term}) {
 		return
 	}
 	r.refill.offerFrom, r.refill.offerTick = c.From, l.tick
@@ -132,18 +136,11 @@ func (l *loop) hasActiveLeader(r *replica) bool {
 	return r.lead != raft.None && l.tick-r.leaderContactTick <= 2*uint64(l.cfg.ElectionTicks)
 }
 
-// continuesFrom reports whether the log continues from a committed entry. The term of a truncated
-// base is unknown, but the base was committed too, and so must be the same entry.
-func (s *storage) continuesFrom(committed entryID) bool {
-	term, err := s.Term(committed.index)
-	return err == nil && (term == committed.term || term == 0)
-}
-
 // newRefillMessage returns the snapshot message for a refill that does not come from the leader. It
 // has the initial term, so that Raft ignores the message if it arrives late. Otherwise Raft would
 // treat the sender as the leader.
 func newRefillMessage(from, to uint64) *pb.Message {
-	return &pb.Message{Type: pb.MsgSnap.Enum(), To: new(to), From: new(from), Term: new(uint64(initialTerm))}
+	return &pb.Message{Type: pb.MsgSnap.Enum(), To: new(to), From: new(from), Term: new(uint64(raftlog.InitialTerm))}
 }
 
 // onStateRequest sends a snapshot to the requesting member, unless too many snapshots are already
@@ -151,7 +148,7 @@ func newRefillMessage(from, to uint64) *pb.Message {
 // waiting instead of reporting itself as lost.
 func (l *loop) onStateRequest(r *replica, from uint64) {
 	r.refillWaitTick = l.tick
-	if !r.config.isMember(from) {
+	if !r.config.IsMember(from) {
 		return
 	}
 	if r.lead == raft.None && !r.stateLost && !r.isStreamingTo(from) {
@@ -160,11 +157,11 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	if !r.isLeader() {
 		return
 	}
-	l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
+	l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.Members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
 	r.awaitingState[from] = l.tick + reportTTLTicks
 	delete(r.reportedLost, from) // the member may have reported itself as lost before its KV was recreated
 	if !r.isStreamingTo(from) {
-		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(r.hard.term)})
+		l.sendSnapshot(r, &pb.Message{Type: pb.MsgSnap.Enum(), To: new(from), From: new(r.id), Term: new(r.hard.Term)})
 	}
 }
 
@@ -179,21 +176,21 @@ func (l *loop) startRefill(r *replica, m *Message) bool {
 		return r.refilling
 	}
 	at := m.staged.at
-	if !r.st.continuesFrom(at) {
+	if !r.st.ContinuesFrom(at) {
 		if len(r.refill.mismatched) < maxMismatched {
-			r.refill.mismatched = append(slices.Clip(r.refill.mismatched), at.index)
+			r.refill.mismatched = append(slices.Clip(r.refill.mismatched), at.Index)
 		}
 		return false
 	}
-	if at.index == r.st.base.index {
-		r.st.base = at
+	if at.Index == r.st.Base.Index {
+		r.st.Base = at
 	}
-	config, err := decodeConfig(m.Raft.GetSnapshot().GetData())
+	config, err := raftgroup.DecodeConfig(m.Raft.GetSnapshot().GetData())
 	if err != nil {
 		return false
 	}
 	l.processAllReady(r)
-	r.refilling, r.flushed = true, at.index // retain the log from this index on
+	r.refilling, r.flushed = true, at.Index // retain the log from this index on
 	l.queueInstall(r, &installJob{staged: m.staged, config: config})
 	m.staged = nil
 	return true
@@ -203,9 +200,9 @@ func (l *loop) startRefill(r *replica, m *Message) bool {
 // committed after the snapshot.
 func (l *loop) finishRefill(r *replica, job *installJob) {
 	l.processAllReady(r)
-	at := job.staged.at.index
+	at := job.staged.at.Index
 	r.stateLost, r.refilling, r.config = false, false, job.config
-	r.raftApplied, r.flushed, r.hard.commit = at, at, max(r.hard.commit, at)
+	r.raftApplied, r.flushed, r.hard.Commit = at, at, max(r.hard.Commit, at)
 	if err := r.initRaftNode(l.cfg, at); err != nil {
 		l.haltReplica(r, err)
 		l.writeTombstone(r.group, r.id, true)

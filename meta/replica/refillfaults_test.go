@@ -11,6 +11,8 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/node/drive/log"
 )
@@ -179,7 +181,7 @@ func TestPowerLossAfterLearnerSnapshot(t *testing.T) {
 func (s *sim) pickMoveDrives(group uint32, lead int) (member, outside id.Drive) {
 	members := s.host(lead).Status(s.t.Context()).Groups[group].Members
 	for _, d := range s.drives {
-		if !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }) {
+		if !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 			outside = d.ID
 		} else if s.hostIndex(d.ID) != lead {
 			member = d.ID
@@ -225,8 +227,8 @@ func TestStalledLeaderTransfersToSlowDrive(t *testing.T) {
 func truncateToLastEntry(t *testing.T, d *replicatest.Disk, group uint32) {
 	t.Helper()
 	from := uint64(0)
-	behind := func(segment uint64) func(replica.Replay) error {
-		return func(replay replica.Replay) error {
+	behind := func(segment uint64) func(raftlog.Replay) error {
+		return func(replay raftlog.Replay) error {
 			return d.Replay(func(pos log.Pos, kind uint8, payload []byte) error {
 				if pos.Segment < segment {
 					return nil

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/raftgroup"
 )
 
 // removalApprovalTicks is how long a leader treats a drive as absent after approving its removal.
@@ -94,7 +95,7 @@ func (l *loop) onRemovalCheck(r *replica, m *Message) {
 func (l *loop) approveRemoval(r *replica, drive id.Drive) string {
 	v := l.leaderView(r)
 	member := false
-	for _, voters := range [][]uint64{r.config.conf.Voters, r.config.conf.VotersOutgoing} {
+	for _, voters := range [][]uint64{r.config.Conf.Voters, r.config.Conf.VotersOutgoing} {
 		ready, here := 0, false
 		for _, raftID := range voters {
 			if m := v.member(raftID); m.Drive == drive {
@@ -104,7 +105,7 @@ func (l *loop) approveRemoval(r *replica, drive id.Drive) string {
 			}
 		}
 		// A sole voter can never be spared, but a standby can refill it after a short outage.
-		refillable := len(voters) == 1 && slices.ContainsFunc(v.Members, func(m MemberStatus) bool { return m.IsCaughtUpStandby() })
+		refillable := len(voters) == 1 && slices.ContainsFunc(v.Members, func(m raftgroup.MemberStatus) bool { return m.IsCaughtUpStandby() })
 		if member = member || here; here && ready <= len(voters)/2 && !refillable {
 			return fmt.Sprintf("group %d has only %d of %d replicas healthy on other drives, and needs more than half", r.group, ready, len(voters))
 		}

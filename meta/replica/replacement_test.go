@@ -7,12 +7,12 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // isolateFollower partitions the follower after the leader of group 1 and waits until it is
 // inactive. No learner can be created until dropLearnerMessages is cleared.
-func (s *sim) isolateFollower() (lead, isolated, third int, old replica.MemberStatus) {
+func (s *sim) isolateFollower() (lead, isolated, third int, old raftgroup.MemberStatus) {
 	s.putKeys(1, 5)
 	time.Sleep(10 * time.Second)
 	lead = s.waitForLeader(1)
@@ -26,7 +26,7 @@ func (s *sim) isolateFollower() (lead, isolated, third int, old replica.MemberSt
 
 // startAndAbortRebuild starts to rebuild a replica in place, and cancels the move after the learner
 // was added.
-func (s *sim) startAndAbortRebuild(lead int, old replica.MemberStatus) {
+func (s *sim) startAndAbortRebuild(lead int, old raftgroup.MemberStatus) {
 	s.t.Helper()
 	ctx, interrupt := context.WithTimeout(s.t.Context(), time.Second)
 	defer interrupt()

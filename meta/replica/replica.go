@@ -12,6 +12,10 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -21,14 +25,14 @@ type replica struct {
 	group uint32
 	id    uint64 // raft ID
 	node  *raft.RawNode
-	st    *storage
-	gap   *logGap // nil unless entries are missing from the log
+	st    *raftlog.Storage
+	gap   *raftlog.Gap // nil unless entries are missing from the log
 
-	hard      hardState // latest hard state from Raft
-	persisted hardState // hard state last written to the log, whose commit index may lag
+	hard      raftlog.HardState // latest hard state from Raft
+	persisted raftlog.HardState // hard state last written to the log, whose commit index may lag
 	lead      uint64
 	state     raft.StateType
-	config    *groupConfig
+	config    *raftgroup.Config
 	// baseConfig is the encoded configuration at the base of the log. It is only needed while the
 	// base is the bootstrap entry. After that, the KV always has a newer configuration.
 	baseConfig []byte
@@ -97,8 +101,8 @@ type replica struct {
 	// installed is the index of the latest installed snapshot. The applier owns both fields.
 	broken    bool
 	installed uint64
-	values    valueCache // owned by the applier
-	deletions uint64     // owned by the applier
+	values    raftstate.ValueCache // owned by the applier
+	deletions uint64               // owned by the applier
 	// firstDeleted is the lowest deleted key in the bucket where the latest deletion occurred.
 	// firstNeedsPrescan is true until that key has been selected for a prescan. The applier owns
 	// both fields.
@@ -121,8 +125,8 @@ func (r *replica) initRaftNode(cfg *Config, applied uint64) (err error) {
 			err = fmt.Errorf("replica: group %d: create Raft node: %v", r.group, p)
 		}
 	}()
-	r.st.conf = r.config.conf
-	r.st.hard = r.hard
+	r.st.Conf = r.config.Conf
+	r.st.Hard = r.hard
 	r.publishHardState()
 	r.node, err = raft.NewRawNode(&raft.Config{
 		ID:                        r.id,
@@ -166,7 +170,7 @@ type resultCache struct {
 }
 
 type cachedResult struct {
-	at      entryID
+	at      history.EntryID
 	request requestID
 	result  *metapb.Result
 }
@@ -175,7 +179,7 @@ func (c *resultCache) put(entries []*pb.Entry, results []*metapb.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, e := range entries {
-		c.ring[e.GetIndex()%resultCacheSize] = cachedResult{entryID{e.GetIndex(), e.GetTerm()}, parseRequestID(e.GetData()), results[i]}
+		c.ring[e.GetIndex()%resultCacheSize] = cachedResult{history.EntryID{Index: e.GetIndex(), Term: e.GetTerm()}, parseRequestID(e.GetData()), results[i]}
 	}
 }
 
@@ -184,5 +188,5 @@ func (c *resultCache) lookup(index uint64) (cachedResult, bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	e := c.ring[index%resultCacheSize]
-	return e, e.at.index == index && index != 0
+	return e, e.at.Index == index && index != 0
 }

@@ -6,6 +6,8 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"holdfast/meta/history"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -24,7 +26,7 @@ type proposal struct {
 	conf  *pb.ConfChangeV2
 	term  uint64              // the only term in which the proposal may be appended; 0 means any
 	after uint64              // an index that was committed before the proposal was submitted
-	at    entryID             // index and term, once Raft has assigned them
+	at    history.EntryID     // index and term, once Raft has assigned them
 	done  chan proposalResult // capacity 1, so that sending the result never blocks
 }
 
@@ -39,7 +41,7 @@ func (p *proposal) fail(err error) { p.finish(proposalResult{err: err}) }
 
 // failUnknown fails the proposal with an UnknownOutcomeError.
 func (p *proposal) failUnknown() {
-	u := &UnknownOutcomeError{Group: p.group, Index: p.at.index, Term: p.at.term, After: p.after}
+	u := &UnknownOutcomeError{Group: p.group, Index: p.at.Index, Term: p.at.Term, After: p.after}
 	if u.Index == 0 {
 		u.Term = p.term
 	}
@@ -76,7 +78,7 @@ func (l *loop) onProposals(proposals []*proposal) {
 	var touched []*replica
 	for _, p := range proposals {
 		r := l.replicas[p.group]
-		if r == nil || !r.isLeader() || p.term != 0 && p.term != r.hard.term || r.fenced.containsCommand(p.data) {
+		if r == nil || !r.isLeader() || p.term != 0 && p.term != r.hard.Term || r.fenced.containsCommand(p.data) {
 			p.fail(ErrNotLeader)
 			continue
 		}
@@ -122,19 +124,19 @@ func (l *loop) proposeBatch(r *replica, proposals []*proposal) int {
 // assignIndexes matches newly appended entries to their proposals, and caches the decoded commands.
 // Matching is by order: both entries and proposals are in the order in which Raft accepted them,
 // and only proposals produce entries with data.
-func (r *replica) assignIndexes(entries []*pb.Entry, cache *commandCache) {
+func (r *replica) assignIndexes(entries []*pb.Entry, cache *raftstate.CommandCache) {
 	n := 0
 	for _, e := range entries {
 		if n == len(r.unindexed) {
 			break
 		}
-		if e.GetTerm() != r.hard.term || len(e.GetData()) == 0 {
+		if e.GetTerm() != r.hard.Term || len(e.GetData()) == 0 {
 			continue
 		}
 		p := r.unindexed[n]
-		p.at = entryID{e.GetIndex(), e.GetTerm()}
+		p.at = history.EntryID{Index: e.GetIndex(), Term: e.GetTerm()}
 		if p.cmd != nil {
-			cache.put(r.group, p.at, p.cmd)
+			cache.Put(r.group, p.at, p.cmd)
 			p.cmd = nil
 		}
 		r.awaiting = append(r.awaiting, p)
@@ -148,17 +150,17 @@ func (r *replica) assignIndexes(entries []*pb.Entry, cache *commandCache) {
 func (r *replica) takeProposals(entries []*pb.Entry) []*proposal {
 	var out []*proposal
 	first, last := entries[0].GetIndex(), entries[len(entries)-1].GetIndex()
-	for len(r.awaiting) > 0 && r.awaiting[0].at.index <= last {
+	for len(r.awaiting) > 0 && r.awaiting[0].at.Index <= last {
 		p := r.awaiting[0]
 		r.awaiting = r.awaiting[1:]
-		if p.at.index < first || p.at.term != entries[p.at.index-first].GetTerm() {
+		if p.at.Index < first || p.at.Term != entries[p.at.Index-first].GetTerm() {
 			p.failUnknown()
 			continue
 		}
 		if out == nil {
 			out = make([]*proposal, len(entries))
 		}
-		out[p.at.index-first] = p
+		out[p.at.Index-first] = p
 	}
 	return out
 }

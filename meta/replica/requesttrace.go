@@ -70,7 +70,7 @@ func (h *Host) resolveByRequestID(ctx context.Context, u *UnknownOutcomeError) (
 // fenceRequest makes the leader reject a request from now on. It returns false if the command is
 // still pending, too many requests are already fenced, or r is not the leader in the given term.
 func (r *replica) fenceRequest(term uint64, request requestID) bool {
-	if !r.isLeader() || r.hard.term != term {
+	if !r.isLeader() || r.hard.Term != term {
 		return false
 	}
 	if !slices.Contains(r.fenced, request) {
@@ -89,13 +89,13 @@ func (c *resultCache) findRequest(request requestID, term, after, applied uint64
 	defer c.mu.Unlock()
 	for index := after + 1; index <= applied; index++ {
 		e := c.ring[index%resultCacheSize]
-		if e.at.index != index {
+		if e.at.Index != index {
 			return nil, false // already evicted from the cache
 		}
-		if e.at.term > term {
+		if e.at.Term > term {
 			break
 		}
-		if e.at.term == term && e.request == request {
+		if e.at.Term == term && e.request == request {
 			return e.result, true
 		}
 	}

@@ -10,6 +10,10 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 )
 
 // Restoring a group from a Source. The source is read as a snapshot stream, and refills a replica
@@ -95,8 +99,8 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 		m.Snapshot = newSnapshot(stream.at, stream.config)
 		return l.host.transport.Stream(ctx, SnapshotHeader{Group: s.Group, From: s.Drive, To: request.Target, Message: m}, nextChunk)
 	}
-	staged := &stagedRange{l.newRangeID(), entryID{
-		max(stream.at.index, request.MaxIndex) + RollbackIndexJump, max(stream.at.term, request.MaxTerm) + rollbackTermJump,
+	staged := &stagedRange{l.newRangeID(), history.EntryID{
+		Index: max(stream.at.Index, request.MaxIndex) + RollbackIndexJump, Term: max(stream.at.Term, request.MaxTerm) + rollbackTermJump,
 	}}
 	if err := l.stageSnapshot(ctx, SnapshotHeader{Group: s.Group}, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
@@ -121,39 +125,39 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 
 // rollbackConfig returns a configuration with new raft IDs and as many voters as old. The first
 // voter is on the given drive.
-func rollbackConfig(old *groupConfig, first id.Drive, maxRaftID uint64) *groupConfig {
+func rollbackConfig(old *raftgroup.Config, first id.Drive, maxRaftID uint64) *raftgroup.Config {
 	drives := []id.Drive{first}
-	for _, d := range old.memberDrives(old.conf.Voters) {
-		if len(drives) < len(old.conf.Voters) && !slices.Contains(drives, d) {
+	for _, d := range old.MemberDrives(old.Conf.Voters) {
+		if len(drives) < len(old.Conf.Voters) && !slices.Contains(drives, d) {
 			drives = append(drives, d)
 		}
 	}
-	return newConfig(max(old.next, maxRaftID)+rollbackRaftIDJump, drives)
+	return raftgroup.NewConfig(max(old.Next, maxRaftID)+rollbackRaftIDJump, drives)
 }
 
 // rollBack replaces the group's replica on this drive, if any, with the first voter of config. After
 // a crash, the new replica either is complete or has no state, and the old state is then unchanged.
-func (l *loop) rollBack(group uint32, staged *stagedRange, config *groupConfig) error {
-	old, raftID := l.replicas[group], config.conf.Voters[0]
-	if raftID <= l.tombstones[group].raftID || old != nil && (old.id >= raftID || old.isIntactMember() || old.refilling || l.hasActiveLeader(old)) {
+func (l *loop) rollBack(group uint32, staged *stagedRange, config *raftgroup.Config) error {
+	old, raftID := l.replicas[group], config.Conf.Voters[0]
+	if raftID <= l.tombstones[group].RaftID || old != nil && (old.id >= raftID || old.isIntactMember() || old.refilling || l.hasActiveLeader(old)) {
 		return kind.New(kind.Conflict, "replica: group %d has changed on drive %s since the restore was planned", group, l.drive.ID)
 	}
 	r := &replica{
-		group: group, id: raftID, config: emptyConfig(), lostMembers: map[uint64]bool{},
-		hard: hardState{term: staged.at.term, commit: staged.at.index},
-		st:   &storage{log: l.log, cacheLimit: l.cfg.CacheBytes, base: staged.at},
+		group: group, id: raftID, config: raftgroup.EmptyConfig(), lostMembers: map[uint64]bool{},
+		hard: raftlog.HardState{Term: staged.at.Term, Commit: staged.at.Index},
+		st:   &raftlog.Storage{Log: l.log, CacheLimit: l.cfg.CacheBytes, Base: staged.at},
 	}
-	r.st.snapshot = r.snapshotMetadata
+	r.st.SnapshotFunc = r.snapshotMetadata
 	if old != nil {
 		l.stopReplica(old)
 	}
 	// The range of the old state becomes an orphan, and is deleted after the next start.
-	if err := l.restoreWithoutState(r, &kvState{}); err != nil {
+	if err := l.restoreWithoutState(r, &raftstate.State{}); err != nil {
 		return err
 	}
 	delete(l.halted, group)
 	l.writeStorageMessage(r, &pb.Message{}, &staged.at)
-	for _, placeholder := range config.conf.Voters[1:] {
+	for _, placeholder := range config.Conf.Voters[1:] {
 		r.lostMembers[placeholder] = false
 	}
 	l.saveLostMembers(r, nil) // flushed together with the state
@@ -164,5 +168,5 @@ func (l *loop) rollBack(group uint32, staged *stagedRange, config *groupConfig) 
 
 // isIntactMember reports whether r is a voter or a standby, and has its state.
 func (r *replica) isIntactMember() bool {
-	return !r.stateLost && (r.config.isVoter(r.id) || r.config.isStandby(r.id))
+	return !r.stateLost && (r.config.IsVoter(r.id) || r.config.IsStandby(r.id))
 }

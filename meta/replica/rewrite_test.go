@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 )
 
@@ -81,7 +82,7 @@ func TestPowerLossDuringRewriteLosesNoEntries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newNoQuorumSim(t, newSim(t, 1, 5, 3, 4), 5, 1_000_000)
 		last := s.host(s.leaderIndex).Status(t.Context()).Groups[1].Replicas[0].Last
-		s.drives[s.leaderIndex].Disk.Watch(func(replay func(replica.Replay) error) {
+		s.drives[s.leaderIndex].Disk.Watch(func(replay func(raftlog.Replay) error) {
 			if found, err := replica.LastIndexInLog(1, replay); err != nil || found != last {
 				t.Errorf("a power loss now would leave entries up to %d, want %d: %v", found, last, err)
 			}

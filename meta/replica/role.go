@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/raftgroup"
 )
 
 // Role specifies how a drive participates in a group.
@@ -36,8 +37,8 @@ func (r Role) String() string { return [...]string{"none", "voter", "standby"}[r
 func (h *Host) SetRole(ctx context.Context, group uint32, drive id.Drive, role Role) error {
 	return h.changeMembership(ctx, group, func(_ context.Context, v *groupView) (done bool, err error) {
 		c := v.config
-		switch voter := c.voterOnDrive(drive); {
-		case c.isJoint():
+		switch voter := c.VoterOnDrive(drive); {
+		case c.IsJoint():
 			return false, nil
 		case voter == 0:
 			return h.advanceNonVoter(v, drive, role), nil
@@ -53,15 +54,15 @@ func (h *Host) SetRole(ctx context.Context, group uint32, drive id.Drive, role R
 // reports whether the drive has the requested role.
 func (h *Host) advanceNonVoter(v *groupView, drive id.Drive, role Role) (done bool) {
 	c := v.config
-	learner := c.learnerOnDrive(drive)
+	learner := c.LearnerOnDrive(drive)
 	switch {
 	case learner == 0 && role == NoRole:
 		return true
 	case learner == 0:
-		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, c.next, encodeAddedMember(c.next, drive), role)
+		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, c.Next, raftgroup.EncodeAddedMember(c.Next, drive), role)
 	case role == NoRole || v.member(learner).Lost:
 		h.proposeRoleChange(v, pb.ConfChangeRemoveNode, learner, nil, NoRole)
-	case role == Standby && !c.isStandby(learner):
+	case role == Standby && !c.IsStandby(learner):
 		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, learner, nil, role)
 	case !v.isCaughtUp(learner) || v.member(learner).Uninformed:
 	case role == Standby:
@@ -74,12 +75,12 @@ func (h *Host) advanceNonVoter(v *groupView, drive id.Drive, role Role) (done bo
 
 // advanceDemotion performs the next step in removing a voter or demoting it to a standby.
 func (h *Host) advanceDemotion(v *groupView, voter uint64, role Role) error {
-	unavailable := func(m MemberStatus) bool { return m.Voter && (m.UnavailableReason() != "" || m.Restoring) }
+	unavailable := func(m raftgroup.MemberStatus) bool { return m.Voter && (m.UnavailableReason() != "" || m.Restoring) }
 	isReady := func(raftID uint64) bool { m := v.member(raftID); return m.Ready() }
-	others := slices.DeleteFunc(slices.Clone(v.config.conf.Voters), func(raftID uint64) bool { return raftID == voter })
+	others := slices.DeleteFunc(slices.Clone(v.config.Conf.Voters), func(raftID uint64) bool { return raftID == voter })
 	m := v.member(voter)
 	// Removing a voter that contributes nothing to the quorum cannot reduce the fault tolerance.
-	dispensable := role == NoRole && !m.Ready() && isQuorum(others, isReady)
+	dispensable := role == NoRole && !m.Ready() && raftgroup.IsQuorum(others, isReady)
 	switch {
 	case len(others) == 0:
 		return kind.New(kind.Conflict, "cannot remove the only voter of group %d", v.Group)
@@ -100,7 +101,7 @@ func (h *Host) advanceDemotion(v *groupView, voter uint64, role Role) error {
 // changed since v was taken. It does not wait; the caller sees the result in a later view.
 func (h *Host) proposeRoleChange(v *groupView, change pb.ConfChangeType, raftID uint64, addedMember []byte, role Role) {
 	if role == Standby {
-		addedMember = append(addedMember, standbyMark)
+		addedMember = append(addedMember, raftgroup.StandbyMark)
 	}
 	h.postToLeader(v.Group, func(l *loop, r *replica) {
 		if l.processDirty(); r.config == v.config && r.id == v.LeaderRaftID {

@@ -45,7 +45,7 @@ func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 		if len(m.GetEntries()) == 0 {
 			// Announce membership changes immediately, because the members may soon need to elect a
 			// leader.
-			if r.config.isJoint() || r.membership.unannounced {
+			if r.config.IsJoint() || r.membership.unannounced {
 				l.bufferMessage(r, m)
 				return
 			}
@@ -59,13 +59,13 @@ func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 		}
 	case pb.MsgHeartbeat:
 		// A standby cannot confirm a read, so it needs only one heartbeat per interval.
-		if r.config.isStandby(to) && len(m.GetContext()) > 0 && l.tick-r.contacts[to].tick < uint64(l.cfg.HeartbeatTicks) {
+		if r.config.IsStandby(to) && len(m.GetContext()) > 0 && l.tick-r.contacts[to].tick < uint64(l.cfg.HeartbeatTicks) {
 			return
 		}
 		// This heartbeat would create the learner and thereby drop the voter on the same drive.
 		// Send it only if the group has a quorum without that voter.
-		if _, started := r.contacts[to]; !started && m.GetCommit() == 0 && r.isLeader() && r.config.isLearner(to) {
-			if old := r.config.voterOnDrive(r.config.members[to]); old != 0 && !l.leaderView(r).hasQuorumWithout(old, true) {
+		if _, started := r.contacts[to]; !started && m.GetCommit() == 0 && r.isLeader() && r.config.IsLearner(to) {
+			if old := r.config.VoterOnDrive(r.config.Members[to]); old != 0 && !l.leaderView(r).hasQuorumWithout(old, true) {
 				return
 			}
 		}
@@ -88,6 +88,6 @@ func (l *loop) bufferMessage(r *replica, m *pb.Message) {
 	}
 	l.out.add(Message{
 		Group: r.group, From: l.drive.ID, To: drive, Raft: m,
-		Learner: r.isLeader() && r.config.isLearner(m.GetTo()),
+		Learner: r.isLeader() && r.config.IsLearner(m.GetTo()),
 	})
 }

@@ -7,6 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
+	"holdfast/meta/slowness"
 )
 
 // Slow disk detection. If a quorum of followers is faster than the leader's disk, entries commit
@@ -26,7 +27,7 @@ type pendingCommit struct {
 
 // startDiskLagSample records when index was committed, unless a sample is already in progress.
 func (r *replica) startDiskLagSample(index uint64) {
-	if r.isLeader() && r.pendingCommit.index == 0 && index > r.hard.commit {
+	if r.isLeader() && r.pendingCommit.index == 0 && index > r.hard.Commit {
 		r.pendingCommit = pendingCommit{index, time.Now()}
 	}
 }
@@ -36,11 +37,11 @@ func (r *replica) startDiskLagSample(index uint64) {
 func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
 	if n := len(entries); n > 0 && r.isLeader() && r.pendingCommit.index != 0 && entries[n-1].GetIndex() >= r.pendingCommit.index {
 		lag := time.Since(r.pendingCommit.since)
-		if l.tick-l.diskLatency.tick > latencyTTLTicks { // the disk may have been fast in between
-			l.slowness.disk = slowPeriod{}
+		if l.tick-l.diskLatency.Tick > latencyTTLTicks { // the disk may have been fast in between
+			l.slowness.Disk = slowness.Period{}
 		}
-		l.diskLatency = l.diskLatency.withSample(lag, l.tick)
-		l.slowness.disk = l.slowness.observe(l.slowness.disk, lag >= slowThreshold, l.tick)
+		l.diskLatency = l.diskLatency.WithSample(lag, l.tick)
+		l.slowness.Disk = l.slowness.Observe(l.slowness.Disk, lag >= slowThreshold, l.tick)
 		r.pendingCommit = pendingCommit{}
 	}
 }
@@ -49,12 +50,12 @@ func (l *loop) finishDiskLagSample(r *replica, entries []*pb.Entry) {
 // disks. If so, the drive declines leadership of all groups. A lag that is small compared with the
 // response times of the other drives does not count, because no other leader would be much faster.
 func (l *loop) declineIfDiskSlow() {
-	behind := l.diskLatency.minimum()
-	if typical, _ := l.medianLatency(); !l.slowness.disk.confirmed || behind < max(slowThreshold, slowFactor*typical) {
+	behind := l.diskLatency.Minimum()
+	if typical, _ := l.medianLatency(); !l.slowness.Disk.Confirmed || behind < max(slowThreshold, slowFactor*typical) {
 		return
 	}
 	l.cfg.Logger.Warn("transferring metadata leadership because of high disk latency", "drive", l.drive.ID, "behind", behind)
-	l.diskLatency, l.slowness.disk, l.declined[l.drive.ID] = latencyWindow{}, slowPeriod{}, l.tick+slowDiskPenaltyTicks
+	l.diskLatency, l.slowness.Disk, l.declined[l.drive.ID] = slowness.Window{}, slowness.Period{}, l.tick+slowDiskPenaltyTicks
 }
 
 // canOverrideDeclines reports whether r may transfer leadership to a member that has declined to
@@ -63,5 +64,5 @@ func (l *loop) declineIfDiskSlow() {
 // groups until the declines expire.
 func (l *loop) canOverrideDeclines(r *replica) bool {
 	justMeasured := l.declined[l.drive.ID]+reportTTLTicks > l.tick+slowDiskPenaltyTicks
-	return justMeasured && !slices.ContainsFunc(r.config.memberDrives(r.config.conf.Voters), func(d id.Drive) bool { return l.declined[d] <= l.tick })
+	return justMeasured && !slices.ContainsFunc(r.config.MemberDrives(r.config.Conf.Voters), func(d id.Drive) bool { return l.declined[d] <= l.tick })
 }

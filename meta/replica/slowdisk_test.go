@@ -10,7 +10,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/client"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -158,9 +158,9 @@ func TestMoveCompletesWhileDiskHangs(t *testing.T) {
 			place := func(d id.Drive) int {
 				return slices.IndexFunc(s.drives, func(x *replicatest.Drive) bool { return x.ID == d })
 			}
-			voters := slices.DeleteFunc(members, func(m replica.MemberStatus) bool { return place(m.Drive) == at })
+			voters := slices.DeleteFunc(members, func(m raftgroup.MemberStatus) bool { return place(m.Drive) == at })
 			free := slices.IndexFunc(s.drives, func(d *replicatest.Drive) bool {
-				return d.ID != s.drives[at].ID && !slices.ContainsFunc(voters, func(m replica.MemberStatus) bool { return m.Drive == d.ID })
+				return d.ID != s.drives[at].ID && !slices.ContainsFunc(voters, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID })
 			})
 			from := voters[0].Drive
 			if s.hangDisks(place(from), 30*time.Second); stays {

@@ -2,9 +2,7 @@ package replica
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -12,14 +10,14 @@ import (
 	"slices"
 	"time"
 
-	"github.com/zeebo/xxh3"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"holdfast/internal/fields"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftstate"
 )
 
 // SnapshotHeader is sent before the chunks of a snapshot. Message is Raft's snapshot message,
@@ -35,14 +33,12 @@ type SnapshotHeader struct {
 // stagedRange is a received snapshot that is stored in a separate range and not yet installed.
 type stagedRange struct {
 	rangeID uint64
-	at      entryID
+	at      history.EntryID
 }
 
 // maxConcurrentSnapshots is the maximum number of snapshots that a drive sends concurrently. Each
 // one reads an entire range.
 const maxConcurrentSnapshots = 2
-
-var errMalformedSnapshot = errors.New("replica: malformed snapshot")
 
 // snapshotMetadata implements raft.Storage.Snapshot. It returns only the metadata of the current
 // state. The data and its actual index are read later, when the snapshot is sent. This works
@@ -53,19 +49,19 @@ func (r *replica) snapshotMetadata() (*pb.Snapshot, error) {
 	if err != nil || index == 0 {
 		return nil, raft.ErrSnapshotTemporarilyUnavailable
 	}
-	return newSnapshot(entryID{index, term}, r.config), nil
+	return newSnapshot(history.EntryID{Index: index, Term: term}, r.config), nil
 }
 
-func newSnapshot(last entryID, c *groupConfig) *pb.Snapshot {
+func newSnapshot(last history.EntryID, c *raftgroup.Config) *pb.Snapshot {
 	return &pb.Snapshot{
-		Data:     c.encode(),
-		Metadata: &pb.SnapshotMetadata{ConfState: c.conf, Index: new(last.index), Term: new(last.term)},
+		Data:     c.Encode(),
+		Metadata: &pb.SnapshotMetadata{ConfState: c.Conf, Index: new(last.Index), Term: new(last.Term)},
 	}
 }
 
 // sendSnapshot streams the replica's range to a follower on a new goroutine.
 func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
-	to, ok := r.config.members[m.GetTo()]
+	to, ok := r.config.Members[m.GetTo()]
 	if !ok || r.isStreamingTo(m.GetTo()) || l.sending == maxConcurrentSnapshots || l.tick < r.noSpaceUntil[to] {
 		r.node.ReportSnapshot(m.GetTo(), raft.SnapshotFailure)
 		return
@@ -82,7 +78,7 @@ func (l *loop) sendSnapshot(r *replica, m *pb.Message) {
 	l.sending++
 	head := SnapshotHeader{
 		Group: r.group, From: l.drive.ID, To: to,
-		Learner: r.config.isLearner(m.GetTo()), Message: m,
+		Learner: r.config.IsLearner(m.GetTo()), Message: m,
 	}
 	go func() {
 		defer cancel(nil)
@@ -118,120 +114,32 @@ func (l *loop) streamRange(ctx context.Context, r *replica, header SnapshotHeade
 	defer watchdog.Stop()
 	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
-	st, err := loadState(txn, r.group)
+	st, err := raftstate.Load(txn, r.group)
 	if err != nil {
 		return err
 	}
-	if st == nil || st.raftID != r.id {
+	if st == nil || st.RaftID != r.id {
 		return fmt.Errorf("replica: group %d has no state on this drive", r.group)
 	}
 	original := header.Message
-	size, _ := l.drive.rangeBytes(st.rangeID)
+	size, _ := l.drive.rangeBytes(st.RangeID)
 	header.Message = &pb.Message{
 		Type: pb.MsgSnap.Enum(), To: original.To, From: original.From, Term: original.Term,
-		Snapshot: newSnapshot(st.applied, st.config), RejectHint: new(uint64(size)),
+		Snapshot: newSnapshot(st.Applied, st.Config), RejectHint: new(uint64(size)),
 	}
-	prefix := rangePrefix(st.rangeID)
+	prefix := raftstate.RangePrefix(st.RangeID)
 	it := txn.Iterate(prefix)
 	defer it.Close()
 	it.Seek(prefix)
-	var w chunkWriter
+	var w raftstate.ChunkWriter
 	return l.host.transport.Stream(ctx, header, func() ([]byte, error) {
-		if _, err := w.next(it, txn, l.cfg.ChunkBytes); err != nil {
+		if _, err := w.Next(it, txn, l.cfg.ChunkBytes); err != nil {
 			return nil, err
 		}
-		t.set(w.rows, t.bytes.Load()+int64(len(w.buf)))
+		t.set(w.Rows, t.bytes.Load()+int64(len(w.Buf)))
 		watchdog.Reset(transferStallTimeout)
-		return w.buf, nil
+		return w.Buf, nil
 	})
-}
-
-// rowChecksum holds the running row count and checksum that the sender and the receiver of a
-// snapshot each compute.
-type rowChecksum struct {
-	rows  uint64
-	sum   xxh3.Hasher
-	ended bool
-}
-
-func (c *rowChecksum) addRow(row []byte) {
-	_, _ = c.sum.Write(row)
-	c.rows++
-}
-
-// trailer returns the value of a snapshot's last row, which has no key. The value holds the row
-// count and the XXH3 hash of all preceding rows.
-func (c *rowChecksum) trailer() []byte {
-	return binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(nil, c.rows), c.sum.Sum64())
-}
-
-// chunkWriter builds snapshot chunks. Each row consists of the key length (u32), the value length
-// (u32), the key and the value.
-type chunkWriter struct {
-	rowChecksum
-	buf []byte
-}
-
-// next returns the next chunk of the snapshot of a range, or io.EOF after the last chunk.
-func (w *chunkWriter) next(it fsm.Iterator, txn ReadTxn, size int) ([]byte, error) {
-	if w.ended {
-		return nil, io.EOF
-	}
-	if err := cmp.Or(w.fill(it, size), txn.Err()); err != nil {
-		return nil, err
-	}
-	if w.ended = !it.Valid(); w.ended {
-		w.appendRow(nil, w.trailer())
-	}
-	return w.buf, nil
-}
-
-// fill builds the next chunk, of about size bytes, from an iterator over a range.
-func (w *chunkWriter) fill(it fsm.Iterator, size int) error {
-	for w.buf = w.buf[:0]; it.Valid() && len(w.buf) < size; it.Next() {
-		value, err := it.Value()
-		if err != nil {
-			return err
-		}
-		start := len(w.buf)
-		w.appendRow(it.Key()[rangePrefixLen:], value)
-		w.addRow(w.buf[start:])
-	}
-	return nil
-}
-
-func (w *chunkWriter) appendRow(key, value []byte) {
-	w.buf = binary.LittleEndian.AppendUint32(w.buf, uint32(len(key)))
-	w.buf = binary.LittleEndian.AppendUint32(w.buf, uint32(len(value)))
-	w.buf = append(append(w.buf, key...), value...)
-}
-
-// readChunk calls visit for each row in chunk, and verifies the trailer if the chunk contains it.
-func (c *rowChecksum) readChunk(chunk []byte, visit func(key, value []byte) error) error {
-	d := fields.Reader{Buf: chunk}
-	for d.Off < len(chunk) && !c.ended {
-		start := d.Off
-		k, v := int(d.Uint32()), int(d.Uint32())
-		key, value := d.Bytes(k), d.Bytes(v)
-		if d.Bad {
-			return errMalformedSnapshot
-		}
-		if k == 0 {
-			if !bytes.Equal(value, c.trailer()) {
-				return errMalformedSnapshot
-			}
-			c.ended = true
-			break
-		}
-		c.addRow(chunk[start:d.Off])
-		if err := visit(key, value); err != nil {
-			return err
-		}
-	}
-	if d.Off != len(chunk) {
-		return errMalformedSnapshot
-	}
-	return nil
 }
 
 // ReceiveSnapshot receives a snapshot for a local drive. It writes the data to a new range and then
@@ -246,7 +154,7 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextC
 		defer r.refill.incoming.Add(-1)
 	}
 	meta := header.Message.GetSnapshot().GetMetadata()
-	staged := &stagedRange{rangeID: l.newRangeID(), at: entryID{meta.GetIndex(), meta.GetTerm()}}
+	staged := &stagedRange{rangeID: l.newRangeID(), at: history.EntryID{Index: meta.GetIndex(), Term: meta.GetTerm()}}
 	if err := l.stageSnapshot(ctx, header, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
 		return err
@@ -263,16 +171,16 @@ func (h *Host) ReceiveSnapshot(ctx context.Context, header SnapshotHeader, nextC
 // writes a chunk. The local drive can therefore be stopped while nextChunk is waiting for the
 // sender's disk.
 func (l *loop) stageSnapshot(ctx context.Context, header SnapshotHeader, staged *stagedRange, nextChunk func() ([]byte, error)) error {
-	var c rowChecksum
+	var c raftstate.RowChecksum
 	expected, claim := int64(min(header.Message.GetRejectHint(), math.MaxInt64>>8)), spaceClaim{l: l}
 	defer claim.release()
 	for size := int64(0); ctx.Err() == nil; {
 		chunk, err := nextChunk()
 		switch {
-		case err == io.EOF && c.ended:
+		case err == io.EOF && c.Ended:
 			return nil
 		case err == io.EOF:
-			return errMalformedSnapshot
+			return raftstate.ErrMalformedSnapshot
 		case err != nil:
 			return err
 		}
@@ -284,7 +192,7 @@ func (l *loop) stageSnapshot(ctx context.Context, header SnapshotHeader, staged 
 		}
 		size += int64(len(chunk))
 		if r := l.runningReplica(header.Group); r != nil {
-			r.received.set(c.rows, size)
+			r.received.set(c.Rows, size)
 		}
 	}
 	return context.Cause(ctx)
@@ -294,13 +202,13 @@ func (l *loop) stageSnapshot(ctx context.Context, header SnapshotHeader, staged 
 // block indefinitely, because the caller holds either the gate of the sending drive or one of the
 // node's few snapshot slots. Until an abandoned write returns, the receiving drive rejects further
 // chunks, so that retries do not accumulate blocked goroutines.
-func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, checksum *rowChecksum, chunk []byte) error {
+func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, checksum *raftstate.RowChecksum, chunk []byte) error {
 	if l.abandonedWrites.Load() > 0 {
 		return fmt.Errorf("replica: drive %s is still writing a chunk of an earlier snapshot", l.drive.ID)
 	}
 	// Copy the chunk, because the caller reuses the buffer even if the write is abandoned.
 	done, own := make(chan error, 1), bytes.Clone(chunk)
-	go func() { done <- l.writeChunk(rangePrefix(staged.rangeID), checksum, own) }()
+	go func() { done <- l.writeChunk(raftstate.RangePrefix(staged.rangeID), checksum, own) }()
 	select {
 	case err := <-done:
 		return err
@@ -317,16 +225,16 @@ func (l *loop) writeChunkOrAbandon(ctx context.Context, staged *stagedRange, che
 	return context.Cause(ctx)
 }
 
-func (l *loop) writeChunk(prefix []byte, checksum *rowChecksum, chunk []byte) error {
+func (l *loop) writeChunk(prefix []byte, checksum *raftstate.RowChecksum, chunk []byte) error {
 	if l.ctx.Err() != nil || !l.enter() {
 		return ErrClosed
 	}
 	defer l.leave()
 	txn := l.drive.KV.Begin(true)
 	defer func() { txn.Discard() }()
-	err := checksum.readChunk(chunk, func(key, value []byte) (err error) {
+	err := checksum.ReadChunk(chunk, func(key, value []byte) (err error) {
 		k := slices.Concat(prefix, key)
-		if err = txn.Set(k, value); !errors.Is(err, ErrTxnTooBig) {
+		if err = txn.Set(k, value); !errors.Is(err, raftstate.ErrTxnTooBig) {
 			return err
 		}
 		if err = txn.Commit(); err != nil { // the transaction may hold part of this row, which is rewritten below
@@ -368,7 +276,7 @@ func (l *loop) stepSnapshot(r *replica, m *Message) {
 // installJob replaces a replica's range with a staged range.
 type installJob struct {
 	staged  *stagedRange
-	config  *groupConfig
+	config  *raftgroup.Config
 	message *pb.Message // nil for a refill
 	old     uint64      // ID of the range being replaced
 }
@@ -377,8 +285,8 @@ type installJob struct {
 // are queued until it completes.
 func (l *loop) startInstall(r *replica, m *pb.Message) {
 	meta := m.GetSnapshot().GetMetadata()
-	config, err := decodeConfig(m.GetSnapshot().GetData())
-	if err != nil || r.staged == nil || r.staged.at != (entryID{meta.GetIndex(), meta.GetTerm()}) {
+	config, err := raftgroup.DecodeConfig(m.GetSnapshot().GetData())
+	if err != nil || r.staged == nil || r.staged.at != (history.EntryID{Index: meta.GetIndex(), Term: meta.GetTerm()}) {
 		panic(fmt.Sprintf("replica: group %d: snapshot %d has no staged data (%v)", r.group, meta.GetIndex(), err))
 	}
 	job := &installJob{staged: r.staged, config: config, message: m}
@@ -403,18 +311,18 @@ func (l *loop) queueInstall(r *replica, job *installJob) {
 func (a *applier) installRange(j *applyJob) error {
 	r, job := j.r, j.install
 	job.old = r.rangeID.Load()
-	r.values.reset()
+	r.values.Reset()
 	// A refill keeps the existing log, so do not record the snapshot as installed. Otherwise
 	// recovery would accept a log that ends before the snapshot.
 	if r.installed = 0; job.message != nil {
-		r.installed = job.staged.at.index
+		r.installed = job.staged.at.Index
 	}
-	st := kvState{raftID: r.id, rangeID: job.staged.rangeID, applied: job.staged.at, installed: r.installed, config: job.config}
+	st := raftstate.State{RaftID: r.id, RangeID: job.staged.rangeID, Applied: job.staged.at, Installed: r.installed, Config: job.config}
 	if err := a.l.storeState(r.group, st); err != nil {
 		return err
 	}
 	r.rangeID.Store(job.staged.rangeID)
-	r.applied.Store(job.staged.at.index)
+	r.applied.Store(job.staged.at.Index)
 	a.l.flushKV(func(err error) {
 		d := applyResult{r: r, install: job}
 		if err != nil {
@@ -433,7 +341,7 @@ func (l *loop) finishInstall(r *replica, job *installJob) {
 		l.finishRefill(r, job)
 		return
 	}
-	r.flushed = job.staged.at.index
+	r.flushed = job.staged.at.Index
 	r.installing = false
 	l.writeStorageMessage(r, job.message, &job.staged.at)
 	behind := r.queuedAppends

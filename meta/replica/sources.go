@@ -13,7 +13,9 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta/backup"
-	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftstate"
 )
 
 // Archive gives read-only access to the metadata that a drive stores outside its KV.
@@ -22,17 +24,10 @@ type Archive interface {
 	// last write.
 	Databases() (map[string]time.Time, error)
 	// OpenDatabase fails if records may be missing from the database.
-	OpenDatabase(ctx context.Context, path string) (ReadTxn, error)
+	OpenDatabase(ctx context.Context, path string) (raftstate.ReadTxn, error)
 	// Backups returns the readable backups, even if it also returns an error.
 	Backups() ([]backup.File, error)
 	OpenBackup(path string) (*backup.Reader, error)
-}
-
-// ReadTxn is the read-only part of Txn.
-type ReadTxn interface {
-	fsm.Reader
-	Err() error
-	Discard()
 }
 
 // SourceKind identifies where a Source is stored.
@@ -204,9 +199,9 @@ func (l *loop) listStates(database Source, skip map[uint32]bool) (found []Source
 		defer txn.Discard()
 	}
 	for group := uint32(0); err == nil && group <= l.cfg.Groups; group++ {
-		var st *kvState
-		if st, err = loadState(txn, group); st != nil && st.applied.index > 1 && !skip[group] { // index 1 is the empty state
-			found = append(found, describeSource(database, group, st.applied, st.config))
+		var st *raftstate.State
+		if st, err = raftstate.Load(txn, group); st != nil && st.Applied.Index > 1 && !skip[group] { // index 1 is the empty state
+			found = append(found, describeSource(database, group, st.Applied, st.Config))
 		}
 		err = cmp.Or(err, txn.Err())
 	}
@@ -224,22 +219,22 @@ func (l *loop) listBackups() (found []Source) {
 	}
 	for _, f := range files {
 		s := Source{Kind: Backup, Path: f.Path, Time: f.Time}
-		if config, err := decodeConfig(f.Config); err != nil {
+		if config, err := raftgroup.DecodeConfig(f.Config); err != nil {
 			s.Error = err.Error()
 		} else {
-			s = describeSource(s, f.Group, entryID{f.Index, f.Term}, config)
+			s = describeSource(s, f.Group, history.EntryID{Index: f.Index, Term: f.Term}, config)
 		}
 		found = append(found, s)
 	}
 	return found
 }
 
-func describeSource(s Source, group uint32, at entryID, config *groupConfig) Source {
-	s.Group, s.Index, s.Term, s.Voters = group, at.index, at.term, config.memberDrives(config.conf.Voters)
+func describeSource(s Source, group uint32, at history.EntryID, config *raftgroup.Config) Source {
+	s.Group, s.Index, s.Term, s.Voters = group, at.Index, at.Term, config.MemberDrives(config.Conf.Voters)
 	return s
 }
 
-func (l *loop) openDatabase(ctx context.Context, s *Source) (ReadTxn, error) {
+func (l *loop) openDatabase(ctx context.Context, s *Source) (raftstate.ReadTxn, error) {
 	if s.Kind == StoppedReplica {
 		return l.drive.KV.Begin(false), nil
 	}
@@ -248,8 +243,8 @@ func (l *loop) openDatabase(ctx context.Context, s *Source) (ReadTxn, error) {
 
 // sourceStream is the snapshot stream of a source.
 type sourceStream struct {
-	at        entryID
-	config    *groupConfig
+	at        history.EntryID
+	config    *raftgroup.Config
 	nextChunk func() ([]byte, error)
 	close     func()
 }
@@ -261,18 +256,18 @@ func (l *loop) openSource(ctx context.Context, s *Source) (*sourceStream, error)
 		if err != nil {
 			return nil, err
 		}
-		config, err := decodeConfig(r.Config)
+		config, err := raftgroup.DecodeConfig(r.Config)
 		if err != nil {
 			r.Close()
 			return nil, err
 		}
-		return &sourceStream{entryID{r.Index, r.Term}, config, r.Next, func() { r.Close() }}, nil
+		return &sourceStream{history.EntryID{Index: r.Index, Term: r.Term}, config, r.Next, func() { r.Close() }}, nil
 	}
 	txn, err := l.openDatabase(ctx, s)
 	if err != nil {
 		return nil, err
 	}
-	st, err := loadState(txn, s.Group)
+	st, err := raftstate.Load(txn, s.Group)
 	if err == nil && st == nil {
 		err = fmt.Errorf("replica: the state of group %d no longer exists", s.Group)
 	}
@@ -280,9 +275,9 @@ func (l *loop) openSource(ctx context.Context, s *Source) (*sourceStream, error)
 		txn.Discard()
 		return nil, err
 	}
-	it := txn.Iterate(rangePrefix(st.rangeID))
-	it.Seek(rangePrefix(st.rangeID))
-	var w chunkWriter
-	next := func() ([]byte, error) { return w.next(it, txn, l.cfg.ChunkBytes) }
-	return &sourceStream{st.applied, st.config, next, func() { it.Close(); txn.Discard() }}, nil
+	it := txn.Iterate(raftstate.RangePrefix(st.RangeID))
+	it.Seek(raftstate.RangePrefix(st.RangeID))
+	var w raftstate.ChunkWriter
+	next := func() ([]byte, error) { return w.Next(it, txn, l.cfg.ChunkBytes) }
+	return &sourceStream{st.Applied, st.Config, next, func() { it.Close(); txn.Discard() }}, nil
 }

@@ -2,16 +2,15 @@ package replica
 
 import (
 	"slices"
-	"sync"
 	"time"
 
-	"github.com/zeebo/xxh3"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -25,43 +24,17 @@ const (
 	// standbyWriteTicks is the interval at which a drive writes the entries of its standbys. The
 	// entries are written sooner if they fill a record, or if a voter on the drive also writes.
 	standbyWriteTicks = 10
-	// maxCaughtUpLag is the largest lag at which a standby counts as caught up. It allows for a few
-	// write intervals on a busy disk.
-	maxCaughtUpLag = 10 * time.Second
 	// unknownLag is the result of Host.StandbyLag while no standby has confirmed its position.
 	unknownLag = 24 * time.Hour
 	// maxLastChangeScan is the maximum number of entries that lastChangeTime scans for a command.
 	maxLastChangeScan = 64
-	// maxSharedEffectsBytes limits the effects that wait for one standby. It allows for about 3,500
-	// overwrites. effectsOverhead approximates the memory of a result and of the bookkeeping.
-	maxSharedEffectsBytes, effectsOverhead = 8 << 20, 1 << 10
 )
-
-// isStandby reports whether raftID is a standby.
-func (c *groupConfig) isStandby(raftID uint64) bool {
-	return slices.Contains(c.standbys, raftID) && !c.isVoter(raftID)
-}
-
-// transientLearners returns the learners that are not standbys. Each is the target of a move or
-// promotion.
-func (c *groupConfig) transientLearners() []uint64 {
-	return slices.DeleteFunc(slices.Clone(c.conf.Learners), c.isStandby)
-}
-
-// markStandbys marks the learners that the changes add as standbys. c must not be shared yet.
-func (c *groupConfig) markStandbys(changes []*pb.ConfChangeSingle) {
-	for _, change := range changes {
-		if raftID := change.GetNodeId(); c.isLearner(raftID) && !slices.Contains(c.standbys, raftID) {
-			c.standbys = append(c.standbys, raftID)
-		}
-	}
-}
 
 // canDelayWrite reports whether r may wait for the next write interval before it writes entries.
 // Membership changes and empty entries are not delayed, because the leader is waiting to learn
 // which members have them.
 func (r *replica) canDelayWrite(entries []*pb.Entry) bool {
-	return r.config.isStandby(r.id) && len(entries) > 0 &&
+	return r.config.IsStandby(r.id) && len(entries) > 0 &&
 		!slices.ContainsFunc(entries, func(e *pb.Entry) bool { return e.GetType() != pb.EntryNormal || len(e.GetData()) == 0 })
 }
 
@@ -73,104 +46,16 @@ func (l *loop) submitBatchIfDue() {
 	}
 }
 
-// sharedEffects passes the writes of each command from the replica that ran it to the group's
-// standbys on the same host. Running an overwrite or a deletion reads three records, each of which
-// costs a seek on a hard disk, whereas replaying its writes reads nothing. The commandCache holds
-// the writes too briefly for standbys, which apply entries seconds after the voters.
-//
-// Each applier has one sharedEffects. A standby that finds no effects runs the command itself.
-type sharedEffects struct {
-	mu         sync.Mutex
-	recipients map[uint32][]*sharedEffects // by group: those of the other local drives with a standby
-	received   map[uint32]*effectsQueue    // by group
-}
-
-// effectsQueue holds the effects that a standby has yet to apply, in the order of the log.
-type effectsQueue struct {
-	items []queuedEffects
-	bytes int
-}
-
-type queuedEffects struct {
-	at       entryID
-	checksum uint64 // of the command, as a safeguard against replaying the effects of another one
-	bytes    int
-	effects  *commandEffects
-}
-
 // selectRecipients selects the other local drives that hold a standby of r's group, or a voter on a
-// fallback drive. It must be called on l, the loop of r.
-func (s *sharedEffects) selectRecipients(l *loop, r *replica) {
-	var found []*sharedEffects
-	for raftID, drive := range r.config.members {
-		if other := l.host.driveLoop(drive); other != nil && other != l && (r.config.isStandby(raftID) || l.isFallback(drive)) {
+// fallback drive.
+func (l *loop) selectRecipients(r *replica) {
+	var found []*raftstate.SharedEffects
+	for raftID, drive := range r.config.Members {
+		if other := l.host.driveLoop(drive); other != nil && other != l && (r.config.IsStandby(raftID) || l.isFallback(drive)) {
 			found = append(found, &other.apply.shared)
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.recipients == nil {
-		s.recipients = map[uint32][]*sharedEffects{}
-	}
-	s.recipients[r.group] = found
-}
-
-// publish passes the effects of an applied command to the recipients. data is the encoded command.
-func (s *sharedEffects) publish(c *cachedCommand, data []byte) {
-	s.mu.Lock()
-	recipients := s.recipients[c.group]
-	s.mu.Unlock()
-	effects := c.effects.Load()
-	if len(recipients) == 0 || effects == nil {
-		return
-	}
-	item := queuedEffects{at: c.at, checksum: xxh3.Hash(data), bytes: effectsOverhead, effects: effects}
-	for _, w := range effects.writes {
-		item.bytes += len(w.key) + len(w.value)
-	}
-	for _, recipient := range recipients {
-		recipient.receive(c.group, item)
-	}
-}
-
-// receive queues item, unless the queue is full or already has that entry or a later one.
-func (s *sharedEffects) receive(group uint32, item queuedEffects) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	q := s.received[group]
-	if q == nil {
-		if s.received == nil {
-			s.received = map[uint32]*effectsQueue{}
-		}
-		q = &effectsQueue{}
-		s.received[group] = q
-	}
-	if n := len(q.items); q.bytes+item.bytes <= maxSharedEffectsBytes && (n == 0 || q.items[n-1].at.index < item.at.index) {
-		q.items, q.bytes = append(q.items, item), q.bytes+item.bytes
-	}
-}
-
-// load sets the effects of c if they have been received, and discards those of earlier entries.
-// data is the encoded command.
-func (s *sharedEffects) load(c *cachedCommand, data []byte) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for q := s.received[c.group]; q != nil && len(q.items) > 0 && q.items[0].at.index <= c.at.index; {
-		item := q.items[0]
-		q.items[0] = queuedEffects{}
-		q.items, q.bytes = q.items[1:], q.bytes-item.bytes
-		if item.at == c.at && item.checksum == xxh3.Hash(data) {
-			c.effects.CompareAndSwap(nil, item.effects)
-		}
-	}
-}
-
-// discard releases the state of a group whose replica is being removed from the drive.
-func (s *sharedEffects) discard(group uint32) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	delete(s.recipients, group)
-	delete(s.received, group)
+	l.apply.shared.SetRecipients(r.group, found)
 }
 
 // standbyProgress is the leader's record of how far one standby is behind.
@@ -188,19 +73,19 @@ type standbyProgress struct {
 // timeout, because Raft does so only for members that can campaign.
 func (l *loop) trackStandbys(r *replica) {
 	if l.tick%standbyWriteTicks == 0 {
-		l.apply.shared.selectRecipients(l, r)
+		l.selectRecipients(r)
 	}
-	if r.config.isStandby(r.id) && r.lead != raft.None && !l.hasActiveLeader(r) {
+	if r.config.IsStandby(r.id) && r.lead != raft.None && !l.hasActiveLeader(r) {
 		_ = r.node.ForgetLeader() // fails only with lease-based reads
 	}
-	if !r.isLeader() || len(r.config.standbys)+len(r.standbys) == 0 {
+	if !r.isLeader() || len(r.config.Standbys)+len(r.standbys) == 0 {
 		return
 	}
-	next, least := make(map[uint64]standbyProgress, len(r.config.standbys)), unknownLag
+	next, least := make(map[uint64]standbyProgress, len(r.config.Standbys)), unknownLag
 	// A new leader's commit index can be stale, but its first entry follows all earlier commits.
-	commit := max(r.hard.commit, r.firstIndex)
+	commit := max(r.hard.Commit, r.firstIndex)
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
-		if !r.config.isStandby(raftID) {
+		if !r.config.IsStandby(raftID) {
 			return
 		}
 		s, known := r.standbys[raftID]
@@ -241,7 +126,7 @@ func (l *loop) standbyLag(r *replica, raftID uint64) time.Duration {
 // has stored every committed command older than the lag. The result is 0 if there are no standbys.
 func (h *Host) StandbyLag(group uint32) time.Duration {
 	lead := h.localLeader(group)
-	if lead == nil || len(lead.config.standbys) == 0 {
+	if lead == nil || len(lead.config.Standbys) == 0 {
 		return 0
 	}
 	return time.Duration(h.groups[group].standbyLag.Load())
@@ -256,19 +141,19 @@ func (l *loop) isFallback(d id.Drive) bool { return l.cfg.IsFallback != nil && l
 // to its own log and commits them. The first entry commits the existing log, and the last one
 // promotes the standby. The other members later receive these entries like any others.
 func (l *loop) promoteForcedStandby(r *replica) {
-	if len(r.lostMembers) == 0 || !r.config.isStandby(r.id) || !slices.ContainsFunc(r.config.voters(), r.votesOnBehalfOf) {
+	if len(r.lostMembers) == 0 || !r.config.IsStandby(r.id) || !slices.ContainsFunc(r.config.Voters(), r.votesOnBehalfOf) {
 		return
 	}
 	l.processAllReady(r)
 	// Wait until r.config reflects all committed entries.
-	if r.lead != raft.None || r.installing || r.raftApplied < r.hard.commit || !r.config.isStandby(r.id) {
+	if r.lead != raft.None || r.installing || r.raftApplied < r.hard.Commit || !r.config.IsStandby(r.id) {
 		return
 	}
-	last := r.st.lastID()
-	entry := &pb.Entry{Index: new(last.index + 1), Term: new(r.hard.term)}
-	if r.hard.commit == last.index {
+	last := r.st.LastID()
+	entry := &pb.Entry{Index: new(last.Index + 1), Term: new(r.hard.Term)}
+	if r.hard.Commit == last.Index {
 		change := &pb.ConfChangeV2{} // leaves a joint configuration
-		if !r.config.isJoint() {
+		if !r.config.IsJoint() {
 			change.Changes = singleChange(pb.ConfChangeAddNode, r.id)
 		}
 		data, err := proto.Marshal(change)
@@ -280,7 +165,7 @@ func (l *loop) promoteForcedStandby(r *replica) {
 	}
 	_ = r.node.Step(&pb.Message{
 		Type: pb.MsgApp.Enum(), From: new(r.id), To: new(r.id), Term: entry.Term,
-		Index: new(last.index), LogTerm: new(last.term), Entries: []*pb.Entry{entry}, Commit: entry.Index,
+		Index: new(last.Index), LogTerm: new(last.Term), Entries: []*pb.Entry{entry}, Commit: entry.Index,
 	})
 	_ = r.node.ForgetLeader()
 	r.campaignAt = l.tick + 1
@@ -290,8 +175,8 @@ func (l *loop) promoteForcedStandby(r *replica) {
 // lastChangeTime returns the timestamp of the last command in r's log, or the zero time if none of
 // the most recent entries is a command.
 func (r *replica) lastChangeTime() time.Time {
-	last := r.st.lastIndex()
-	for index := last; index > r.st.base.index && last-index < maxLastChangeScan; index-- {
+	last := r.st.Last()
+	for index := last; index > r.st.Base.Index && last-index < maxLastChangeScan; index-- {
 		entries, err := r.st.Entries(index, index+1, maxMessageBytes)
 		if err != nil {
 			break

@@ -13,6 +13,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -38,7 +39,7 @@ func (s *sim) setRole(drive id.Drive, role replica.Role) {
 	})
 }
 
-func (s *sim) members() []replica.MemberStatus {
+func (s *sim) members() []raftgroup.MemberStatus {
 	return s.host(s.waitForLeader(1)).Status(s.t.Context()).Groups[1].Members
 }
 

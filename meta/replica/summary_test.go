@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 )
 
@@ -46,7 +47,7 @@ func TestSummaryMatchesReplay(t *testing.T) {
 				t.Errorf("round %d: %v", round, err)
 			}
 			for cut := range summaries[d.ID] {
-				if replica.CheckSummary(summaries[d.ID][:cut], func(replica.Replay) error { return nil }) == nil {
+				if replica.CheckSummary(summaries[d.ID][:cut], func(raftlog.Replay) error { return nil }) == nil {
 					t.Fatalf("a summary of %d bytes was accepted although %d bytes are missing", cut, len(summaries[d.ID])-cut)
 				}
 			}

@@ -8,7 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // moveInProgress is a group of three replicas with a move running on its leader.
@@ -28,7 +28,7 @@ func startMove(t *testing.T, seed uint64) *moveInProgress {
 	members := m.members()
 	for _, d := range s.drives {
 		switch {
-		case !slices.ContainsFunc(members, func(m replica.MemberStatus) bool { return m.Drive == d.ID }):
+		case !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }):
 			m.to = d.ID
 		case s.hostIndex(d.ID) != m.lead:
 			m.from = d.ID
@@ -44,12 +44,12 @@ func startMove(t *testing.T, seed uint64) *moveInProgress {
 	return m
 }
 
-func (m *moveInProgress) members() []replica.MemberStatus {
+func (m *moveInProgress) members() []raftgroup.MemberStatus {
 	return m.host(m.waitForLeader(1)).Status(m.t.Context()).Groups[1].Members
 }
 
 // waitForTarget waits until the member on the target drive satisfies cond, and returns its raft ID.
-func (m *moveInProgress) waitForTarget(description string, cond func(replica.MemberStatus) bool) (raftID uint64) {
+func (m *moveInProgress) waitForTarget(description string, cond func(raftgroup.MemberStatus) bool) (raftID uint64) {
 	m.t.Helper()
 	m.waitUntil(description, 20*time.Second, func() bool {
 		for _, member := range m.host(m.lead).Status(m.t.Context()).Groups[1].Members {
@@ -88,12 +88,12 @@ func (m *moveInProgress) transferLeadership(to id.Drive) {
 // At any stage of a move, a new leader must resume with the existing learner without waiting for a
 // timeout.
 func TestNewLeaderResumesMove(t *testing.T) {
-	stages := map[string]func(replica.MemberStatus) bool{
-		"learner is empty":      func(m replica.MemberStatus) bool { return !m.Voter },
-		"learner has state":     func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
-		"learner is promoted":   func(m replica.MemberStatus) bool { return m.Voter },
-		"learner host restarts": func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
-		"source becomes leader": func(m replica.MemberStatus) bool { return !m.Voter && m.Match > 1 },
+	stages := map[string]func(raftgroup.MemberStatus) bool{
+		"learner is empty":      func(m raftgroup.MemberStatus) bool { return !m.Voter },
+		"learner has state":     func(m raftgroup.MemberStatus) bool { return !m.Voter && m.Match > 1 },
+		"learner is promoted":   func(m raftgroup.MemberStatus) bool { return m.Voter },
+		"learner host restarts": func(m raftgroup.MemberStatus) bool { return !m.Voter && m.Match > 1 },
+		"source becomes leader": func(m raftgroup.MemberStatus) bool { return !m.Voter && m.Match > 1 },
 	}
 	for what, is := range stages {
 		t.Run(what, func(t *testing.T) {

@@ -6,6 +6,8 @@ import (
 
 	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -25,18 +27,18 @@ func (t *iterCountingTxn) Iterate(prefix []byte) fsm.Iterator {
 func TestBucketsAreCountedOncePerReplica(t *testing.T) {
 	const limit = 20
 	txns := [2]*iterCountingTxn{}
-	stores := [2]*rangeStore{}
+	stores := [2]*raftstate.RangeStore{}
 	for i := range stores {
 		txns[i] = &iterCountingTxn{countedTxn: countedTxn{MapStore: fsm.NewMapStore()}}
-		stores[i] = &rangeStore{txn: txns[i], prefix: []byte("range"), cache: &valueCache{}}
+		stores[i] = &raftstate.RangeStore{Txn: txns[i], Prefix: []byte("range"), Cache: &raftstate.ValueCache{}}
 	}
 	for n := range limit + 1 {
 		name := fmt.Sprintf("bucket-%02d", n)
-		c := &cachedCommand{at: entryID{uint64(n + 1), 1}, cmd: &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{
+		c := &raftstate.CachedCommand{At: history.EntryID{Index: uint64(n + 1), Term: 1}, Cmd: &metapb.Command{Op: &metapb.Command_CreateBucket{CreateBucket: &metapb.CreateBucket{
 			MaxBuckets: limit, Bucket: &metapb.Bucket{Name: name, Id: []byte(name + "1234567"), Owner: "o"},
 		}}}}
 		for i := range stores { // alternate which replica runs the command
-			res, err := c.applyTo(stores[(n+i)%2], fsm.Apply)
+			res, err := c.ApplyTo(stores[(n+i)%2], fsm.Apply)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -70,10 +70,10 @@ func (l *loop) pruneTransfers(r *replica) {
 	for to, t := range r.sending {
 		switch v := l.leaderView(r); {
 		case t.streaming:
-			if !r.config.isMember(to) || t.term != 0 && (v == nil || v.Term != t.term) {
+			if !r.config.IsMember(to) || t.term != 0 && (v == nil || v.Term != t.term) {
 				t.cancel(errObsolete)
 			}
-		case v == nil || !r.config.isMember(to) || v.isCaughtUp(to) || l.tick-t.lastProgress > uint64(transferStallTimeout/tickInterval):
+		case v == nil || !r.config.IsMember(to) || v.isCaughtUp(to) || l.tick-t.lastProgress > uint64(transferStallTimeout/tickInterval):
 			delete(r.sending, to)
 		case v.member(to).Match > t.match:
 			t.match, t.lastProgress = v.member(to).Match, l.tick
@@ -83,7 +83,7 @@ func (l *loop) pruneTransfers(r *replica) {
 
 // learnerProgress returns a counter that increases while a transfer to a learner makes progress.
 func (r *replica) learnerProgress() (progress uint64) {
-	for _, learner := range r.config.conf.Learners {
+	for _, learner := range r.config.Conf.Learners {
 		if t := r.sending[learner]; t != nil {
 			progress += uint64(t.rows.Load()) + t.match
 		}

@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
+	"holdfast/meta/raftlog"
 )
 
 // Message is a message between two replicas of a group on different drives. The values that its
@@ -44,7 +45,7 @@ type Transport interface {
 // messageOverhead is the estimated size of a message in bytes, excluding its entries.
 const messageOverhead = 256
 
-func (m *Message) size() int { return messageOverhead + dataBytes(m.Raft.GetEntries()) }
+func (m *Message) size() int { return messageOverhead + raftlog.DataBytes(m.Raft.GetEntries()) }
 
 // router delivers messages for local drives directly to their loops, and passes all others to
 // Config.Transport.

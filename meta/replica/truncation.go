@@ -9,6 +9,9 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 	"holdfast/node/drive/log"
 )
 
@@ -75,8 +78,8 @@ func (l *loop) updateFullGroups() {
 	isFullMetadata := func(d id.Drive) bool { return l.cfg.IsMetadata != nil && l.cfg.IsMetadata(d) && l.isFull(d) }
 	for _, r := range l.replicas {
 		if r.isLeader() {
-			hasSpace := isQuorum(r.config.conf.Voters, func(raftID uint64) bool { return !l.isFull(r.config.members[raftID]) })
-			l.host.groups[r.group].full.Store(!hasSpace || slices.ContainsFunc(r.config.memberDrives(r.config.conf.Voters), isFullMetadata))
+			hasSpace := raftgroup.IsQuorum(r.config.Conf.Voters, func(raftID uint64) bool { return !l.isFull(r.config.Members[raftID]) })
+			l.host.groups[r.group].full.Store(!hasSpace || slices.ContainsFunc(r.config.MemberDrives(r.config.Conf.Voters), isFullMetadata))
 		}
 	}
 }
@@ -133,7 +136,7 @@ func (l *loop) logSizeLimit() int64 {
 // entryCount returns the number of entries that the replicas on the drive retain.
 func (l *loop) entryCount() (entries int64) {
 	for _, r := range l.replicas {
-		entries += int64(len(r.st.refs))
+		entries += int64(len(r.st.Refs))
 	}
 	return entries
 }
@@ -157,7 +160,7 @@ func (l *loop) compactReplicas(flushed map[*replica]uint64) {
 			r.flushed = r.raftApplied
 		}
 		if keep := l.cfg.KeepEntries; !r.installing && r.raftApplied > keep {
-			r.st.compact(min(r.flushed, r.raftApplied-keep, l.retentionIndex(r)))
+			r.st.Compact(min(r.flushed, r.raftApplied-keep, l.retentionIndex(r)))
 		}
 	}
 }
@@ -209,7 +212,7 @@ func (l *loop) truncateLog(segments []log.SegmentInfo) {
 		return
 	}
 	for _, r := range l.replicas {
-		if r.installing && r.st.oldestPos().Segment < cut { // the replica's log restarts once the snapshot is installed
+		if r.installing && r.st.OldestPos().Segment < cut { // the replica's log restarts once the snapshot is installed
 			return
 		}
 	}
@@ -243,7 +246,7 @@ func (l *loop) sealedSizeLimit() int64 {
 
 // uncommittedBytes returns the size of the entries that are not known to be committed. A group
 // without a quorum retains them indefinitely, so only a rewrite can free their segments.
-func (r *replica) uncommittedBytes() int64 { return r.st.bytesAfter(r.hard.commit) }
+func (r *replica) uncommittedBytes() int64 { return r.st.BytesAfter(r.hard.Commit) }
 
 // pinningReplicas discards flushed entries, and then returns the replicas that still need a segment
 // before firstKeptSegment. It also returns the total size of their committed entries.
@@ -251,15 +254,15 @@ func (l *loop) pinningReplicas(firstKeptSegment uint64) ([]*replica, int64) {
 	var out []*replica
 	var size int64
 	for _, r := range l.replicas {
-		if r.st.oldestPos().Segment >= firstKeptSegment {
+		if r.st.OldestPos().Segment >= firstKeptSegment {
 			continue
 		}
-		if r.st.lastIndex() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
-			r.st.compact(min(r.flushed, r.raftApplied, l.retentionIndex(r), r.st.lastIndex()-1))
+		if r.st.Last() > 0 { // keep the last entry, which marks the end of the log if the KV tables are lost
+			r.st.Compact(min(r.flushed, r.raftApplied, l.retentionIndex(r), r.st.Last()-1))
 		}
-		if r.st.oldestPos().Segment < firstKeptSegment {
+		if r.st.OldestPos().Segment < firstKeptSegment {
 			out = append(out, r)
-			size += r.st.bytesAfter(0) - r.uncommittedBytes()
+			size += r.st.BytesAfter(0) - r.uncommittedBytes()
 		}
 	}
 	return out, size
@@ -286,7 +289,7 @@ func (l *loop) flushKV(done func(error)) {
 	go func() {
 		if l.enter() {
 			defer l.leave()
-			done(l.drive.KV.Flush(l.ctx, latestVersion(l.drive.KV)))
+			done(l.drive.KV.Flush(l.ctx, raftstate.LatestVersion(l.drive.KV)))
 		}
 	}()
 }
@@ -300,24 +303,24 @@ func (l *loop) rewriteReplicas(pinned []*replica) {
 		if written > maxRewriteBytes {
 			break
 		}
-		written += r.st.bytesAfter(0)
-		entries, err := r.st.Entries(r.st.base.index+1, r.st.lastIndex()+1, math.MaxUint64)
+		written += r.st.BytesAfter(0)
+		entries, err := r.st.Entries(r.st.Base.Index+1, r.st.Last()+1, math.MaxUint64)
 		if err != nil {
 			l.cfg.Logger.Warn("cannot rewrite the raft log", "drive", l.drive.ID, "group", r.group, "error", err)
 			return
 		}
-		l.writeSection(r, &section{
-			flags: hasBase | hasConfig | hasHard, group: r.group, raftID: r.id, hard: r.hard,
-			base: r.st.base, config: r.baseConfig,
+		l.writeSection(r, &raftlog.Section{
+			Flags: raftlog.HasBase | raftlog.HasConfig | raftlog.HasHard, Group: r.group, RaftID: r.id, Hard: r.hard,
+			Base: r.st.Base, Config: r.baseConfig,
 		}, entries)
 		l.trim.rewriteSeq = r.lastSeq
-		if l.currentBatch().record.size >= maxRecordBytes {
+		if l.currentBatch().record.Size >= raftlog.MaxRecordBytes {
 			l.submitBatch()
 		}
 	}
 	b := l.currentBatch()
 	for group, d := range l.tombstones {
-		d.write(&b.record, group)
+		d.Write(&b.record, group)
 	}
 	b.hasAllTombstones, b.urgent = true, true
 	l.trim.rewriteSeq = b.seq

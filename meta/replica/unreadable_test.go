@@ -12,6 +12,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -95,7 +96,7 @@ func TestReplicasOnFailingDriveAreNotLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newMultiDriveSim(t, 1, 1, 3, 3, 1)
 		time.Sleep(5 * time.Second)
-		status := func() replica.GroupStatus { return s.host(0).Status(t.Context()).Groups[1] }
+		status := func() raftgroup.GroupStatus { return s.host(0).Status(t.Context()).Groups[1] }
 		bad := s.drives[slices.IndexFunc(s.drives, func(d *replicatest.Drive) bool { return d.ID != status().Leader })]
 		bad.KV.CommitTime = 5 * time.Second
 		s.putKeys(1, 1)

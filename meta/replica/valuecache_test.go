@@ -11,6 +11,9 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
+	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
 )
 
@@ -29,8 +32,8 @@ func (t *countedTxn) Err() error                     { return nil }
 // A cacheable key is read from the KV only once, and the cache reflects all later writes.
 func TestValueCacheAvoidsRepeatedReads(t *testing.T) {
 	txn := &countedTxn{MapStore: fsm.NewMapStore()}
-	var c valueCache
-	s := &rangeStore{txn: txn, prefix: []byte("range"), cache: &c}
+	var c raftstate.ValueCache
+	s := &raftstate.RangeStore{Txn: txn, Prefix: []byte("range"), Cache: &c}
 	key, other := []byte("U0123456789abcdef"), []byte("another key")
 	expect := func(want string, reads int) {
 		t.Helper()
@@ -51,10 +54,10 @@ func TestValueCacheAvoidsRepeatedReads(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect("", 1)
-	if err := s.Set(key, make([]byte, maxCachedValueLen+1)); err != nil {
+	if err := s.Set(key, make([]byte, raftstate.MaxCachedValueLen+1)); err != nil {
 		t.Fatal(err)
 	}
-	if got, _ := s.Get(key); len(got) != maxCachedValueLen+1 || txn.reads != 2 {
+	if got, _ := s.Get(key); len(got) != raftstate.MaxCachedValueLen+1 || txn.reads != 2 {
 		t.Fatalf("a long value: %d bytes after %d reads", len(got), txn.reads)
 	}
 	for range 2 {
@@ -82,7 +85,7 @@ type smallTxn struct {
 func (kv *smallKV) Flushed() uint64                     { return 0 }
 func (kv *smallKV) Flush(context.Context, uint64) error { return nil }
 
-func (kv *smallKV) Begin(bool) Txn {
+func (kv *smallKV) Begin(bool) raftstate.Txn {
 	return &smallTxn{countedTxn: &countedTxn{}, kv: kv, writes: map[string][]byte{}}
 }
 
@@ -95,7 +98,7 @@ func (t *smallTxn) Get(key []byte) ([]byte, error) {
 
 func (t *smallTxn) Set(key, value []byte) error {
 	if _, again := t.writes[string(key)]; !again && len(t.writes) == t.kv.maxWrites {
-		return ErrTxnTooBig
+		return raftstate.ErrTxnTooBig
 	}
 	t.writes[string(key)] = value
 	return nil
@@ -126,13 +129,13 @@ func TestValueCacheDropsUncommittedWrites(t *testing.T) {
 	}
 	var entries []*pb.Entry
 	for n := range uint64(8) {
-		entries = append(entries, newEntry(pb.EntryNormal, entryID{n + 1, 1}, command))
+		entries = append(entries, raftlog.NewEntry(pb.EntryNormal, history.EntryID{Index: n + 1, Term: 1}, command))
 	}
 	if err := newApplier(l).applyJobs([]applyJob{{r: r, entries: entries}}); err != nil {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		if got := kv.values[string(rangePrefix(0))+string(key(e.GetIndex()))]; string(got) != "++" {
+		if got := kv.values[string(raftstate.RangePrefix(0))+string(key(e.GetIndex()))]; string(got) != "++" {
 			t.Errorf("two commands counted %q", got)
 		}
 	}
@@ -141,7 +144,7 @@ func TestValueCacheDropsUncommittedWrites(t *testing.T) {
 // The default limit applies if the drive is full, or if the retained entries would use too much
 // memory.
 func TestLogSizeLimitFallsBackToDefault(t *testing.T) {
-	r := &replica{st: &storage{}}
+	r := &replica{st: &raftlog.Storage{}}
 	l := &loop{cfg: &Config{LogBytes: 10}, drive: DriveHandle{CatchUpLogBytes: 1000}, replicas: map[uint32]*replica{1: r}}
 	if room := l.logSizeLimit(); room != 1000 {
 		t.Errorf("unexpected log size limit %d", room)
@@ -151,7 +154,7 @@ func TestLogSizeLimitFallsBackToDefault(t *testing.T) {
 		t.Errorf("unexpected log size limit %d on a full drive", room)
 	}
 	l.full.Store(false)
-	r.st.refs = make([]entryRef, maxCatchUpEntries+1)
+	r.st.Refs = make([]raftlog.EntryRef, maxCatchUpEntries+1)
 	if room := l.logSizeLimit(); room != catchUpLogFactor*10 {
 		t.Errorf("unexpected log size limit %d with too many entries", room)
 	}

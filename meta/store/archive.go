@@ -16,7 +16,7 @@ import (
 	"holdfast/internal/vfs"
 	"holdfast/meta/backup"
 	"holdfast/meta/fsm"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftstate"
 	"holdfast/node/drive/kv"
 )
 
@@ -56,7 +56,7 @@ func (a Archive) Databases() (map[string]time.Time, error) {
 }
 
 // OpenDatabase implements replica.Archive.
-func (Archive) OpenDatabase(ctx context.Context, path string) (replica.ReadTxn, error) {
+func (Archive) OpenDatabase(ctx context.Context, path string) (raftstate.ReadTxn, error) {
 	db, err := kv.OpenFrozen(ctx, path)
 	if err != nil {
 		return nil, err

@@ -10,7 +10,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"holdfast/meta/replica"
+	"holdfast/meta/raftstate"
 	"holdfast/meta/store"
 )
 
@@ -20,7 +20,7 @@ func writeRandomDatabase(t *testing.T) (string, map[string][]byte) {
 	dir, want, rng := t.TempDir(), map[string][]byte{}, rand.New(rand.NewPCG(1, 2))
 	for round := range 3 {
 		d := openDrive(t, dir)
-		update(t, store.New(d.KV(), d.FlushedVersion), func(txn replica.Txn) (err error) {
+		update(t, store.New(d.KV(), d.FlushedVersion), func(txn raftstate.Txn) (err error) {
 			for range 300 {
 				key := fmt.Sprint("g", rng.IntN(300))
 				if delete(want, key); rng.IntN(3) == 0 {

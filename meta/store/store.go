@@ -1,4 +1,4 @@
-// Package store implements replica.KV on a drive's Badger database, which holds the state of the
+// Package store implements raftstate.KV on a drive's Badger database, which holds the state of the
 // drive's metadata replicas. It adds these keys:
 //
 //	"rp" | key | number (2, big endian) → one piece of a value larger than 768 KiB; the key itself
@@ -17,16 +17,16 @@ import (
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/meta/fsm"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftstate"
 	"holdfast/node/drive/kv"
 )
 
-// New returns a replica.KV backed by db. The flushed function must return the highest version up to
+// New returns a raftstate.KV backed by db. The flushed function must return the highest version up to
 // which all transactions are in Badger's tables.
 //
 // The database must be configured to store values of up to 1 MiB in its tables. Larger values are
 // split (see largevalue.go).
-func New(db *kv.DB, flushed func() uint64) replica.KV {
+func New(db *kv.DB, flushed func() uint64) raftstate.KV {
 	b := &store{db: db, flushed: flushed}
 	txn := db.Begin(false)
 	defer txn.Discard()
@@ -45,7 +45,7 @@ type store struct {
 
 func (s *store) Flushed() uint64 { return s.flushed() }
 
-func (s *store) Begin(write bool) replica.Txn {
+func (s *store) Begin(write bool) raftstate.Txn {
 	return &transaction{kv: s, txn: s.db.Begin(write)}
 }
 
@@ -169,7 +169,7 @@ func (t *transaction) Delete(key []byte) error {
 
 func translateError(err error) error {
 	if errors.Is(err, badger.ErrTxnTooBig) {
-		return replica.ErrTxnTooBig
+		return raftstate.ErrTxnTooBig
 	}
 	return err
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftstate"
 	"holdfast/meta/store"
 	"holdfast/node/drive"
 )
@@ -24,7 +24,7 @@ func openDrive(t testing.TB, dir string) *drive.Drive {
 	return d
 }
 
-func update(t testing.TB, kv replica.KV, f func(replica.Txn) error) {
+func update(t testing.TB, kv raftstate.KV, f func(raftstate.Txn) error) {
 	t.Helper()
 	txn := kv.Begin(true)
 	defer txn.Discard()
@@ -43,7 +43,7 @@ func TestLargeValueRoundTrip(t *testing.T) {
 	kv := store.New(d.KV(), d.FlushedVersion)
 	value := make([]byte, 2_300_000)
 	_, _ = rand.Read(value)
-	keys := func(txn replica.Txn, prefix string) (n int) {
+	keys := func(txn raftstate.Txn, prefix string) (n int) {
 		it := txn.Iterate([]byte(prefix))
 		defer it.Close()
 		for it.Seek([]byte(prefix)); it.Valid(); it.Next() {
@@ -54,7 +54,7 @@ func TestLargeValueRoundTrip(t *testing.T) {
 		}
 		return n
 	}
-	update(t, kv, func(txn replica.Txn) error { return txn.Set([]byte("g1"), value) })
+	update(t, kv, func(txn raftstate.Txn) error { return txn.Set([]byte("g1"), value) })
 	if err := d.Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -69,10 +69,10 @@ func TestLargeValueRoundTrip(t *testing.T) {
 		t.Errorf("%d keys", n)
 	}
 	txn.Discard()
-	update(t, kv, func(txn replica.Txn) error { return txn.Set([]byte("x1"), []byte("not there before")) })
-	update(t, kv, func(txn replica.Txn) error { return txn.Delete([]byte("never there")) })
-	update(t, kv, func(txn replica.Txn) error { return txn.Set([]byte("g1"), value[:1_600_000]) })
-	update(t, kv, func(txn replica.Txn) error { return txn.Set([]byte("g1"), []byte("small")) })
+	update(t, kv, func(txn raftstate.Txn) error { return txn.Set([]byte("x1"), []byte("not there before")) })
+	update(t, kv, func(txn raftstate.Txn) error { return txn.Delete([]byte("never there")) })
+	update(t, kv, func(txn raftstate.Txn) error { return txn.Set([]byte("g1"), value[:1_600_000]) })
+	update(t, kv, func(txn raftstate.Txn) error { return txn.Set([]byte("g1"), []byte("small")) })
 	txn = kv.Begin(false)
 	defer txn.Discard()
 	if v, err := txn.Get([]byte("g1")); err != nil || string(v) != "small" {
@@ -87,7 +87,7 @@ func TestFlushPersistsCommittedTransactions(t *testing.T) {
 	d := openDrive(t, t.TempDir())
 	defer d.Close()
 	kv := store.New(d.KV(), d.FlushedVersion)
-	update(t, kv, func(txn replica.Txn) error { return txn.Set([]byte("g1"), []byte("v")) })
+	update(t, kv, func(txn raftstate.Txn) error { return txn.Set([]byte("g1"), []byte("v")) })
 	txn := kv.Begin(false)
 	version := txn.Version()
 	txn.Discard()
@@ -113,7 +113,7 @@ func TestOversizedTxnReturnsErrTxnTooBig(t *testing.T) {
 	defer txn.Discard()
 	for i := range 100 {
 		if err := txn.Set(fmt.Appendf(nil, "g%d", i), make([]byte, 100_000)); err != nil {
-			if !errors.Is(err, replica.ErrTxnTooBig) {
+			if !errors.Is(err, raftstate.ErrTxnTooBig) {
 				t.Fatal(err)
 			}
 			return

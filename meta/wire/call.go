@@ -29,7 +29,7 @@ const (
 	// leader's hint.
 	opHints  op = 4
 	opMove   op = 6 // Request: the source and destination drive IDs.
-	opStatus op = 7 // Response: the node's replica.Status as JSON.
+	opStatus op = 7 // Response: the node's raftgroup.Status as JSON.
 	// opProposeInTerm proposes a command that is accepted only in the given term. The request holds the
 	// term (u64), followed by the encoded command.
 	opProposeInTerm   op = 9

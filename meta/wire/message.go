@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 )
 
@@ -24,7 +25,7 @@ const (
 	targetFrameSize = 1 << 20
 	// maxFrameSize is the maximum frame size in bytes. It allows for a full frame plus one item that
 	// holds the largest possible command.
-	maxFrameSize = targetFrameSize + replica.MaxCommand + 1<<20
+	maxFrameSize = targetFrameSize + raftlog.MaxCommand + 1<<20
 	// maxRunLen is the maximum number of messages in a run. A run is a sequence of messages with the
 	// same source and destination drives, which are encoded once in a shared header.
 	maxRunLen = math.MaxUint16

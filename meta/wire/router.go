@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/trace"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -182,7 +183,7 @@ func (r *Router) Propose(ctx context.Context, group uint32, command []byte) (*me
 	if !kind.Is(err, kind.NotLeader) {
 		return res, err
 	}
-	if len(command) == 0 || len(command) > replica.MaxCommand {
+	if len(command) == 0 || len(command) > raftlog.MaxCommand {
 		return nil, fmt.Errorf("wire: invalid command size: %d bytes", len(command))
 	}
 	a, err := r.callLeader(ctx, request{op: opPropose, group: group, payload: command})

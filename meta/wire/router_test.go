@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"holdfast/internal/kind"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftlog"
 )
 
 func TestThousandQueriesShareFramesAndOneSearch(t *testing.T) {
@@ -102,7 +102,7 @@ func TestProposeFailsWithoutQuorumOrAfterClose(t *testing.T) {
 		if _, err := front.router.Propose(t.Context(), 1, encode(putCommand("a", "d"))); err == nil {
 			t.Error("a closed router proposes")
 		}
-		if _, err := front.router.Propose(t.Context(), 1, make([]byte, replica.MaxCommand+1)); err == nil || kind.Is(err, kind.NotLeader) {
+		if _, err := front.router.Propose(t.Context(), 1, make([]byte, raftlog.MaxCommand+1)); err == nil || kind.Is(err, kind.NotLeader) {
 			t.Errorf("a command that is too large: %v", err)
 		}
 	})

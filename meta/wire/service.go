@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/rpc"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -34,7 +35,7 @@ type Host interface {
 	ReceiveSnapshot(ctx context.Context, header replica.SnapshotHeader, nextChunk func() ([]byte, error)) error
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
 	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
-	Status(ctx context.Context) replica.Status
+	Status(ctx context.Context) raftgroup.Status
 	Sources(ctx context.Context) []replica.DriveSources
 	Restore(ctx context.Context, request replica.RestoreRequest) error
 	SetRemoteTerm(group uint32, term uint64)

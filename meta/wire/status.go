@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"holdfast/internal/kind"
+	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
@@ -51,11 +52,11 @@ func (r *Router) waitForLeader(ctx context.Context, group uint32) error {
 
 // Status returns the status of all groups and drives in the cluster, merged from the nodes that
 // respond.
-func (r *Router) Status(ctx context.Context) replica.Status {
+func (r *Router) Status(ctx context.Context) raftgroup.Status {
 	out := r.host.Status(ctx)
 	var mu sync.Mutex
 	r.callAllNodes(ctx, opStatus, func(payload []byte) {
-		var s replica.Status
+		var s raftgroup.Status
 		if json.Unmarshal(payload, &s) != nil {
 			return
 		}
@@ -71,7 +72,7 @@ func (r *Router) Status(ctx context.Context) replica.Status {
 
 // mergeGroupStatus merges the statuses that two nodes report for the same group. If both report a
 // leader, the one with the higher term wins.
-func mergeGroupStatus(a, b replica.GroupStatus) replica.GroupStatus {
+func mergeGroupStatus(a, b raftgroup.GroupStatus) raftgroup.GroupStatus {
 	replicas := append(a.Replicas, b.Replicas...)
 	if a.Leader.IsZero() || !b.Leader.IsZero() && b.Term > a.Term {
 		a = b

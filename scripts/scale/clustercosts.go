@@ -15,7 +15,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/object"
 )
@@ -294,7 +294,7 @@ func (n *clusterNode) scrub(ctx context.Context) error {
 // recordReplicas records the average numbers of replicas in a group, and returns the number of
 // voters.
 func (b *clusterBenchmark) recordReplicas(ctx context.Context) float64 {
-	members := map[uint32][]replica.MemberStatus{}
+	members := map[uint32][]raftgroup.MemberStatus{}
 	for _, n := range b.nodes {
 		for _, g := range n.Groups.Status(ctx).Groups {
 			if g.Group != meta.SystemGroup && len(g.Members) > 0 { // only the leader reports members
@@ -310,7 +310,7 @@ func (b *clusterBenchmark) recordReplicas(ctx context.Context) float64 {
 			var localVoters, localStandbys float64
 			for _, m := range group {
 				switch {
-				case !slices.ContainsFunc(local, func(d replica.DriveStatus) bool { return d.Drive == m.Drive }):
+				case !slices.ContainsFunc(local, func(d raftgroup.DriveStatus) bool { return d.Drive == m.Drive }):
 				case m.Voter:
 					localVoters++
 				default:

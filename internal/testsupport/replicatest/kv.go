@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"holdfast/meta/fsm"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftstate"
 )
 
 // ErrCrashed is returned by a KV or log after a simulated crash.
 var ErrCrashed = errors.New("replicatest: crashed")
 
-// KV is an in-memory replica.KV. Like Badger, it loses unflushed transactions in a crash.
+// KV is an in-memory raftstate.KV. Like Badger, it loses unflushed transactions in a crash.
 type KV struct {
 	mu         sync.Mutex
 	values     map[string][]memVersion // versions of each key, oldest first
@@ -76,14 +76,14 @@ func (kv *KV) Corrupt(err error) {
 	kv.corruptErr = err
 }
 
-// Flushed implements replica.KV.
+// Flushed implements raftstate.KV.
 func (kv *KV) Flushed() uint64 {
 	kv.mu.Lock()
 	defer kv.mu.Unlock()
 	return kv.flushed
 }
 
-// Flush implements replica.KV.
+// Flush implements raftstate.KV.
 func (kv *KV) Flush(_ context.Context, version uint64) error {
 	time.Sleep(kv.FlushTime) // simulates a slow flush
 	kv.mu.Lock()
@@ -95,8 +95,8 @@ func (kv *KV) Flush(_ context.Context, version uint64) error {
 	return nil
 }
 
-// Begin implements replica.KV.
-func (kv *KV) Begin(write bool) replica.Txn {
+// Begin implements raftstate.KV.
+func (kv *KV) Begin(write bool) raftstate.Txn {
 	kv.mu.Lock()
 	defer kv.mu.Unlock()
 	return &memTxn{kv: kv, readVersion: kv.version, write: write, writes: map[string][]byte{}, err: kv.corruptErr}
@@ -144,7 +144,7 @@ func (t *memTxn) Set(key, value []byte) error {
 	}
 	t.size += len(key) + len(value)
 	if t.kv.Limit > 0 && t.size > t.kv.Limit {
-		return replica.ErrTxnTooBig
+		return raftstate.ErrTxnTooBig
 	}
 	t.writes[string(key)] = value
 	return nil

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/wait"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftlog"
 	"holdfast/node/drive/log"
 )
 
@@ -19,7 +19,7 @@ type Disk struct {
 	segment        uint64
 	used           int64
 	opened         *memLog
-	watch          func(replay func(replica.Replay) error)
+	watch          func(replay func(raftlog.Replay) error)
 	summary        []byte      // summary saved at the last close
 	recordsAtClose []memRecord // records present at the last close
 
@@ -50,7 +50,7 @@ func NewDisk() *Disk {
 }
 
 // Open replays the log and opens it for appending.
-func (d *Disk) Open(replay replica.Replay) (replica.Log, error) {
+func (d *Disk) Open(replay raftlog.Replay) (raftlog.Log, error) {
 	if err := d.Replay(replay); err != nil {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (d *Disk) Open(replay replica.Replay) (replica.Log, error) {
 }
 
 // Replay calls replay for each record on the disk.
-func (d *Disk) Replay(replay replica.Replay) error {
+func (d *Disk) Replay(replay raftlog.Replay) error {
 	d.mu.Lock()
 	records, damaged := d.records, d.Corrupt
 	d.mu.Unlock()
@@ -90,7 +90,7 @@ func (d *Disk) saveSummary(summary []byte) {
 
 // Resume opens the log using the summary that was saved when the log was last closed. It returns
 // nil if the log has changed since then.
-func (d *Disk) Resume(accept func(summary []byte) error) replica.Log {
+func (d *Disk) Resume(accept func(summary []byte) error) raftlog.Log {
 	d.mu.Lock()
 	summary, same := d.summary, !d.Corrupt && len(d.records) == len(d.recordsAtClose)
 	d.mu.Unlock()
@@ -124,7 +124,7 @@ func (d *Disk) SetSyncTime(duration time.Duration) {
 
 // Watch registers f to be called whenever a record is added or removed. f receives a function that
 // replays only the records that would survive a power failure at that moment.
-func (d *Disk) Watch(f func(replay func(replica.Replay) error)) {
+func (d *Disk) Watch(f func(replay func(raftlog.Replay) error)) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.watch = f
@@ -135,7 +135,7 @@ func (d *Disk) notifyWatcher() {
 	if d.watch == nil {
 		return
 	}
-	d.watch(func(replay replica.Replay) error {
+	d.watch(func(replay raftlog.Replay) error {
 		for _, r := range d.records {
 			if err := replay(r.pos, r.kind, r.payload); err != nil {
 				return err
@@ -170,7 +170,7 @@ func (d *Disk) hasCrashed() bool {
 	return l.dead
 }
 
-// memLog is an in-memory replica.Log with simulated sync latency.
+// memLog is an in-memory raftlog.Log with simulated sync latency.
 type memLog struct {
 	disk    *Disk
 	mu      sync.Mutex
@@ -324,7 +324,7 @@ func (l *memLog) Close() error {
 	return nil
 }
 
-// Bytes implements replica.Log.
+// Bytes implements raftlog.Log.
 func (l *memLog) Bytes() (n int64) {
 	for _, s := range l.Segments() {
 		n += s.Bytes

@@ -13,6 +13,8 @@ import (
 	"holdfast/meta"
 	"holdfast/meta/client"
 	"holdfast/meta/fsm"
+	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 	"holdfast/meta/store"
 	"holdfast/node/drive"
@@ -109,7 +111,7 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 func newDriveHandle(d *drive.Drive) replica.DriveHandle {
 	return replica.DriveHandle{
 		ID: d.ID(), KV: store.New(d.KV(), d.FlushedVersion), Fail: d.Fail, Failed: d.Failed,
-		OpenLog: func(replay replica.Replay) (replica.Log, error) {
+		OpenLog: func(replay raftlog.Replay) (raftlog.Log, error) {
 			l, err := d.OpenRaftLog(func(p log.Pos, kind uint8, payload []byte) error { return replay(p, kind, payload) })
 			if err != nil {
 				return nil, err
@@ -154,7 +156,7 @@ func (c *census) convergenceProblem(ctx context.Context) string {
 	return ""
 }
 
-func isMember(g replica.GroupStatus, raftID uint64) bool {
+func isMember(g raftgroup.GroupStatus, raftID uint64) bool {
 	for _, m := range g.Members {
 		if m.RaftID == raftID {
 			return true

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"holdfast/internal/id"
-	"holdfast/meta/replica"
+	"holdfast/meta/raftgroup"
 )
 
 // checkReplicas counts the replicas of each group and checks that they are identical.
@@ -21,7 +21,7 @@ func (c *census) checkReplicas(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func countVoters(g replica.GroupStatus) (n int) {
+func countVoters(g raftgroup.GroupStatus) (n int) {
 	for _, m := range g.Members {
 		if m.Voter {
 			n++
@@ -30,7 +30,7 @@ func countVoters(g replica.GroupStatus) (n int) {
 	return n
 }
 
-func (c *census) checkGroup(ctx context.Context, g replica.GroupStatus, wantVoters int) {
+func (c *census) checkGroup(ctx context.Context, g raftgroup.GroupStatus, wantVoters int) {
 	if n := countVoters(g); n < wantVoters || g.Joint {
 		c.report.addFinding("replicas", "group %d has %d of %d voters; joint configuration: %v", g.Group, n, wantVoters, g.Joint)
 	}

@@ -1,4 +1,4 @@
-package replica
+package raftstate
 
 import (
 	"fmt"
@@ -9,32 +9,34 @@ import (
 
 	"holdfast/internal/buffer"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
 	"holdfast/proto/metapb"
 )
 
 const (
-	// commandCacheSlots is the number of commands in the cache. The replicas of a group are only
+	// CommandCacheSlots is the number of commands in the cache. The replicas of a group are only
 	// about one message apart, so this size is ample even at 5,000 commands per second.
-	commandCacheSlots = 512
-	// maxEffectsBytes is the maximum total size of the writes that are cached for one command. If a
+	CommandCacheSlots = 512
+	// MaxEffectsBytes is the maximum total size of the writes that are cached for one command. If a
 	// command writes more, each replica runs the command itself.
-	maxEffectsBytes = 32 << 10
+	MaxEffectsBytes = 32 << 10
 )
 
-// commandCache lets the replicas in a process share the work of decoding and running commands. A
+// CommandCache lets the replicas in a process share the work of decoding and running commands. A
 // command is decoded once, by the proposer or by the first replica that needs it. The first replica
 // runs the command, and the other replicas replay the resulting writes.
 //
 // This is safe because an entry is permanently identified by its group, term and index. Every
 // replica applies the entry to the same state, and the state machine is pure.
-type commandCache struct {
-	slots [commandCacheSlots]atomic.Pointer[cachedCommand]
+type CommandCache struct {
+	slots [CommandCacheSlots]atomic.Pointer[CachedCommand]
 }
 
-type cachedCommand struct {
+// CachedCommand holds a decoded command and, once a replica has run it, its effects.
+type CachedCommand struct {
 	group   uint32
-	at      entryID
-	cmd     *metapb.Command // must not be modified by the state machine
+	At      history.EntryID
+	Cmd     *metapb.Command // must not be modified by the state machine
 	effects atomic.Pointer[commandEffects]
 }
 
@@ -47,46 +49,48 @@ type commandEffects struct {
 // kvWrite records one call to Set, or to Delete if value is nil. Stored values are never empty.
 type kvWrite struct{ key, value []byte }
 
-func (cc *commandCache) get(group uint32, e *pb.Entry) (*cachedCommand, error) {
-	at := entryID{e.GetIndex(), e.GetTerm()}
-	if c := cc.slot(group, at).Load(); c != nil && c.group == group && c.at == at {
+// Get returns the command of an entry, and decodes it if it is not cached.
+func (cc *CommandCache) Get(group uint32, e *pb.Entry) (*CachedCommand, error) {
+	at := history.EntryID{Index: e.GetIndex(), Term: e.GetTerm()}
+	if c := cc.slot(group, at).Load(); c != nil && c.group == group && c.At == at {
 		return c, nil
 	}
 	cmd := &metapb.Command{}
 	if err := proto.Unmarshal(e.GetData(), cmd); err != nil {
 		return nil, fmt.Errorf("decode command: %w: %w", fsm.ErrCorrupt, err)
 	}
-	return cc.put(group, at, cmd), nil
+	return cc.Put(group, at, cmd), nil
 }
 
-func (cc *commandCache) put(group uint32, entry entryID, cmd *metapb.Command) *cachedCommand {
-	c := &cachedCommand{group: group, at: entry, cmd: cmd}
+// Put caches the decoded command of an entry.
+func (cc *CommandCache) Put(group uint32, entry history.EntryID, cmd *metapb.Command) *CachedCommand {
+	c := &CachedCommand{group: group, At: entry, Cmd: cmd}
 	cc.slot(group, entry).Store(c)
 	return c
 }
 
-func (cc *commandCache) slot(group uint32, entry entryID) *atomic.Pointer[cachedCommand] {
-	return &cc.slots[(entry.index*31+uint64(group))%commandCacheSlots]
+func (cc *CommandCache) slot(group uint32, entry history.EntryID) *atomic.Pointer[CachedCommand] {
+	return &cc.slots[(entry.Index*31+uint64(group))%CommandCacheSlots]
 }
 
 type applyFunc = func(s fsm.Store, group uint32, index uint64, cmd *metapb.Command) (*metapb.Result, error)
 
-// applyTo applies the command to a replica's state, using the cached effects if there are any.
-func (c *cachedCommand) applyTo(s *rangeStore, apply applyFunc) (*metapb.Result, error) {
+// ApplyTo applies the command to a replica's state, using the cached effects if there are any.
+func (c *CachedCommand) ApplyTo(s *RangeStore, apply applyFunc) (*metapb.Result, error) {
 	if known := c.effects.Load(); known != nil {
 		return known.result, known.replay(s)
 	}
-	r := &writeRecorder{rangeStore: s}
+	r := &writeRecorder{RangeStore: s}
 	var before *metapb.Command
 	if buffer.Poisoning() {
-		before = proto.CloneOf(c.cmd)
+		before = proto.CloneOf(c.Cmd)
 	}
-	res, err := apply(r, c.group, c.at.index, c.cmd)
-	if before != nil && !proto.Equal(before, c.cmd) {
-		buffer.Fatalf("the state machine modified a command that is shared with other replicas:\n%v\nwas\n%v", c.cmd, before)
+	res, err := apply(r, c.group, c.At.Index, c.Cmd)
+	if before != nil && !proto.Equal(before, c.Cmd) {
+		buffer.Fatalf("the state machine modified a command that is shared with other replicas:\n%v\nwas\n%v", c.Cmd, before)
 	}
 	// Do not share effects that were computed from a corrupt store.
-	if err == nil && s.txn.Err() == nil && r.bytes <= maxEffectsBytes {
+	if err == nil && s.Txn.Err() == nil && r.bytes <= MaxEffectsBytes {
 		c.effects.Store(&commandEffects{r.writes, res})
 	}
 	return res, err
@@ -110,23 +114,23 @@ func (e *commandEffects) replay(s fsm.Store) error {
 // writeRecorder records the writes of the state machine. It does not copy keys or values, because
 // they are never modified.
 type writeRecorder struct {
-	*rangeStore
+	*RangeStore
 	writes []kvWrite
 	bytes  int
 }
 
 // Set implements fsm.Store.
 func (r *writeRecorder) Set(key, value []byte) error {
-	return r.recordWrite(key, value, r.rangeStore.Set(key, value))
+	return r.recordWrite(key, value, r.RangeStore.Set(key, value))
 }
 
 // Delete implements fsm.Store.
 func (r *writeRecorder) Delete(key []byte) error {
-	return r.recordWrite(key, nil, r.rangeStore.Delete(key))
+	return r.recordWrite(key, nil, r.RangeStore.Delete(key))
 }
 
 func (r *writeRecorder) recordWrite(key, value []byte, err error) error {
-	if r.bytes += len(key) + len(value); r.bytes <= maxEffectsBytes {
+	if r.bytes += len(key) + len(value); r.bytes <= MaxEffectsBytes {
 		r.writes = append(r.writes, kvWrite{key, value})
 	}
 	return err

@@ -1,4 +1,4 @@
-package replica
+package slowness
 
 import "testing"
 
@@ -7,12 +7,12 @@ func TestBackoffGrowsPerEpisodeAndDecays(t *testing.T) {
 	var tick uint64
 	pass := func(ticks uint64) {
 		for end := tick + ticks; tick < end; tick++ {
-			b.advance(tick)
+			b.Advance(tick)
 		}
 	}
 	ticksToConfirm := func() uint64 {
 		start := tick
-		for p := b.observe(slowPeriod{}, true, tick); !p.confirmed; p = b.observe(p, true, tick) {
+		for p := b.Observe(Period{}, true, tick); !p.Confirmed; p = b.Observe(p, true, tick) {
 			pass(1)
 		}
 		return tick - start
@@ -27,8 +27,8 @@ func TestBackoffGrowsPerEpisodeAndDecays(t *testing.T) {
 			t.Errorf("episode %d was confirmed after %d ticks, want %d", i, got, c.want)
 		}
 	}
-	p := b.observe(b.observe(slowPeriod{}, true, tick), false, tick+1)
-	if b.observe(p, true, tick+minSlowTicks).confirmed {
+	p := b.Observe(b.Observe(Period{}, true, tick), false, tick+1)
+	if b.Observe(p, true, tick+minSlowTicks).Confirmed {
 		t.Error("a period was confirmed although it was interrupted")
 	}
 }

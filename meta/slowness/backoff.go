@@ -1,4 +1,4 @@
-package replica
+package slowness
 
 import "holdfast/internal/id"
 
@@ -25,14 +25,14 @@ const (
 	backoffDecayTicks = 6000
 )
 
-// slowPeriod tracks a run of consecutive slow measurements. The zero value means that there is no
+// Period tracks a run of consecutive slow measurements. The zero value means that there is no
 // such run.
-type slowPeriod struct {
+type Period struct {
 	started bool
 	since   uint64 // tick of the first measurement
-	// confirmed is set once the period has reached the minimum duration. It stays set even if the
+	// Confirmed is set once the period has reached the minimum duration. It stays set even if the
 	// backoff level rises later.
-	confirmed bool
+	Confirmed bool
 }
 
 // transferBackoff holds the backoff level of one loop.
@@ -42,29 +42,30 @@ type transferBackoff struct {
 	changed    uint64 // tick of the last change of level
 }
 
-// observe returns p updated with a measurement taken at the given tick.
-func (b *transferBackoff) observe(p slowPeriod, slow bool, tick uint64) slowPeriod {
+// Observe returns p updated with a measurement taken at the given tick.
+func (b *transferBackoff) Observe(p Period, slow bool, tick uint64) Period {
 	if !slow {
-		return slowPeriod{}
+		return Period{}
 	}
 	if !p.started {
 		p.started, p.since = true, tick
 	}
-	if !p.confirmed && tick-p.since >= minSlowTicks<<(2*b.level) {
-		p.confirmed = true
-		b.startEpisode(tick)
+	if !p.Confirmed && tick-p.since >= minSlowTicks<<(2*b.level) {
+		p.Confirmed = true
+		b.StartEpisode(tick)
 	}
 	return p
 }
 
-func (b *transferBackoff) startEpisode(tick uint64) {
+// StartEpisode starts an episode, unless one is in progress.
+func (b *transferBackoff) StartEpisode(tick uint64) {
 	if b.episodeEnd == 0 {
 		b.episodeEnd = tick + episodeTicks
 	}
 }
 
-// advance updates the level. It is called periodically.
-func (b *transferBackoff) advance(tick uint64) {
+// Advance updates the level. It is called periodically.
+func (b *transferBackoff) Advance(tick uint64) {
 	switch {
 	case b.episodeEnd != 0 && tick >= b.episodeEnd:
 		b.level, b.episodeEnd, b.changed = min(b.level+1, maxBackoffLevel), 0, tick
@@ -73,10 +74,10 @@ func (b *transferBackoff) advance(tick uint64) {
 	}
 }
 
-// slownessTracker tracks the slow periods of a loop's own disk and of its peers. All periods share
+// Tracker tracks the slow periods of a loop's own disk and of its peers. All periods share
 // one backoff level.
-type slownessTracker struct {
+type Tracker struct {
 	transferBackoff
-	peers map[id.Drive]slowPeriod // other drives respond much more slowly than the rest
-	disk  slowPeriod              // this drive's log lags behind the commits
+	Peers map[id.Drive]Period // other drives respond much more slowly than the rest
+	Disk  Period              // this drive's log lags behind the commits
 }

@@ -1,4 +1,4 @@
-package replica
+package raftstate
 
 import (
 	"bytes"
@@ -11,16 +11,16 @@ const (
 	// per-bucket keys that every command reads, which hold the bucket's usage and its closed flag.
 	// Some keys that hold a data ID have the same length, and caching them is harmless.
 	cachedKeyLen = 17
-	// maxCachedValues limits the number of cached values, and maxCachedValueLen the size of each in
+	// maxCachedValues limits the number of cached values, and MaxCachedValueLen the size of each in
 	// bytes.
 	maxCachedValues   = 64
-	maxCachedValueLen = 256
+	MaxCachedValueLen = 256
 )
 
-// valueCache holds the values that a replica's applier has recently read or written. The applier is
+// ValueCache holds the values that a replica's applier has recently read or written. The applier is
 // the only writer, so the cache matches the KV as long as its transactions commit. It is not safe
 // for concurrent use.
-type valueCache struct {
+type ValueCache struct {
 	values  map[string][]byte // a nil value means that the key does not exist
 	buckets fsm.BucketCounter
 }
@@ -28,7 +28,7 @@ type valueCache struct {
 // isCacheable reports whether key is a per-bucket key or an event counter.
 func isCacheable(key []byte) bool { return len(key) == cachedKeyLen || fsm.IsOutboxCounterKey(key) }
 
-func (c *valueCache) get(key []byte) (value []byte, ok bool) {
+func (c *ValueCache) get(key []byte) (value []byte, ok bool) {
 	if c == nil || !isCacheable(key) {
 		return nil, false
 	}
@@ -36,11 +36,11 @@ func (c *valueCache) get(key []byte) (value []byte, ok bool) {
 	return value, ok
 }
 
-func (c *valueCache) put(key, value []byte) {
+func (c *ValueCache) put(key, value []byte) {
 	if c == nil || !isCacheable(key) {
 		return
 	}
-	if len(value) > maxCachedValueLen {
+	if len(value) > MaxCachedValueLen {
 		delete(c.values, string(key))
 		return
 	}
@@ -50,4 +50,5 @@ func (c *valueCache) put(key, value []byte) {
 	c.values[string(key)] = bytes.Clone(value)
 }
 
-func (c *valueCache) reset() { *c = valueCache{} }
+// Reset empties the cache.
+func (c *ValueCache) Reset() { *c = ValueCache{} }

@@ -1,4 +1,4 @@
-package replica
+package raftstate
 
 import (
 	"context"
@@ -40,5 +40,19 @@ type Txn interface {
 	// Err is not nil.
 	Commit() error
 	// Discard aborts the transaction. It has no effect after Commit.
+	Discard()
+}
+
+// LatestVersion returns a KV version that includes every transaction committed so far.
+func LatestVersion(kv KV) uint64 {
+	txn := kv.Begin(false)
+	defer txn.Discard()
+	return txn.Version()
+}
+
+// ReadTxn is the read-only part of Txn.
+type ReadTxn interface {
+	fsm.Reader
+	Err() error
 	Discard()
 }

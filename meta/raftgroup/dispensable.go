@@ -1,35 +1,15 @@
-package replica
+package raftgroup
 
 import (
 	"fmt"
 	"slices"
 
 	"holdfast/internal/id"
-	"holdfast/node/drive/log"
 )
 
 // LogCoverage maps each group in a drive's raft log to the index after which the log holds all of
 // the replica's entries. The value is 0 if the log alone can rebuild the replica's state.
 type LogCoverage map[uint32]uint64
-
-// ReadLogCoverage returns the coverage of the raft log that read replays. It omits the replicas
-// that could not continue without their state.
-func ReadLogCoverage(read func(replay func(log.Pos, uint8, []byte) error) error) (LogCoverage, error) {
-	rec := newRecovery(nil, 0)
-	if err := read(rec.replayRecord); err != nil {
-		return nil, err
-	}
-	coverage := LogCoverage{}
-	for group, g := range rec.groups {
-		if _, err := g.reconcile(nil); err != nil || g.gap != nil || g.st.base.index == 0 {
-			continue
-		}
-		if coverage[group] = 0; g.stateLost {
-			coverage[group] = g.st.base.index
-		}
-	}
-	return coverage, nil
-}
 
 // CheckDispensable returns nil if s proves that the group loses nothing when a drive keeps only the
 // log that coverage describes, which may be nil. The drive's replicas must have stopped, so that two

@@ -1,0 +1,2 @@
+// Package history identifies the entries of a metadata group.
+package history

@@ -1,0 +1,171 @@
+package raftgroup
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/raft/v3/tracker"
+
+	"holdfast/internal/id"
+)
+
+// maxCaughtUpLag is the largest lag at which a standby counts as caught up. It allows for a few
+// write intervals on a busy disk.
+const maxCaughtUpLag = 10 * time.Second
+
+// GroupStatus describes a group, as seen by its local leader and its local replicas.
+type GroupStatus struct {
+	Group uint32
+	// Leader is the drive of the local leader. If there is no local leader, Leader is zero, and
+	// only the Group and Replicas fields are set.
+	Leader       id.Drive
+	LeaderRaftID uint64
+	Term         uint64
+	Commit, Last uint64          // commit index and last log index
+	Members      []MemberStatus  // sorted by raft ID
+	Joint        bool            // whether the group is in a joint configuration
+	Replicas     []ReplicaStatus // the replicas on local drives
+}
+
+// MemberStatus describes a member as seen by the leader.
+type MemberStatus struct {
+	RaftID uint64
+	Drive  id.Drive
+	Voter  bool
+	Match  uint64 // highest index known to match the leader's log
+	Active bool   // whether the member has responded recently
+	Lost   bool   // whether the member's log or state is lost or invalid
+	State  string // replication state: StateProbe, StateReplicate or StateSnapshot
+	// Restoring is set if the member is waiting for a snapshot of the state. Such a member still
+	// has its log and can vote.
+	Restoring bool
+	// Uninformed is set if the member has not caught up since the most recent leader change,
+	// membership change or period of inactivity. It is also set if the member's drive was just
+	// approved for removal.
+	Uninformed bool
+	// Reconfiguring is set if the member is Uninformed only because of a membership change.
+	Reconfiguring bool
+	// Abandoned is set if an operator declared the member lost in a forced quorum recovery.
+	Abandoned bool
+	// Standby is set if the member is a standby. A standby has stored every committed command that
+	// is older than Lag. Until the standby first catches up with this leader, Lag is the time since
+	// the leader started to track it.
+	Standby bool          `json:",omitempty"`
+	Lag     time.Duration `json:",omitempty"`
+}
+
+// Healthy is like Ready, but ignores a membership change in progress.
+func (m *MemberStatus) Healthy() bool {
+	return m.Active && !m.Lost && !m.Restoring && (!m.Uninformed || m.Reconfiguring)
+}
+
+// Redundant reports whether the group has a leader and all its voters are healthy. Unlike Stable,
+// it stays true while a healthy replica is being moved.
+func (g *GroupStatus) Redundant() bool {
+	return !g.Leader.IsZero() && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Healthy() })
+}
+
+// Ready reports whether the member is responsive, has its state and has caught up.
+func (m *MemberStatus) Ready() bool { return m.Active && !m.Lost && !m.Restoring && !m.Uninformed }
+
+// IsCaughtUpStandby reports whether the member is a responsive standby that has its state and lags
+// the leader by at most maxCaughtUpLag.
+func (m *MemberStatus) IsCaughtUpStandby() bool {
+	return m.Standby && m.Active && !m.Lost && !m.Restoring && m.Match > 0 && m.Lag <= maxCaughtUpLag
+}
+
+// UnavailableReason returns the reason why the member is unavailable, or "" if it is available.
+// MoveReplica can replace an unavailable member. If the member's drive is healthy, the replacement
+// can be on the same drive.
+func (m *MemberStatus) UnavailableReason() string {
+	switch {
+	case m.Lost:
+		return "the drive has lost its replica, or cannot read it"
+	case !m.Active:
+		return "the replica is not responding"
+	}
+	return ""
+}
+
+// IsReplicating reports whether the leader streams entries to the member.
+func (m *MemberStatus) IsReplicating() bool { return m.State == tracker.StateReplicate.String() }
+
+// Stable reports whether the group has a leader, all its voters are ready, and it is not in a joint
+// configuration. A healthy replica should be moved only in a stable group. Learners are ignored,
+// because they can be left over from an interrupted move.
+func (g *GroupStatus) Stable() bool {
+	return !g.Leader.IsZero() && !g.Joint && !slices.ContainsFunc(g.Members, func(m MemberStatus) bool { return m.Voter && !m.Ready() })
+}
+
+// ReplicaStatus describes a replica on a local drive.
+type ReplicaStatus struct {
+	Drive       id.Drive
+	RaftID      uint64
+	Leader      uint64 // raft ID of the known leader, or 0
+	Term        uint64
+	Applied     uint64
+	First, Last uint64     // first and last index in the log
+	LastTerm    uint64     // term of the last entry
+	Stateless   bool       // whether the replica has a log but no state
+	Voters      []id.Drive // drives of the voters in the replica's configuration
+	VotesFor    []id.Drive // drives of the lost members on whose behalf the replica votes
+	Gap         bool       // whether the log has a gap, which restricts voting; see gap.go
+	Failed      string     // the error that stopped the replica, if any
+	// Standbys lists the drives of the standbys in the replica's configuration.
+	Standbys []id.Drive `json:",omitempty"`
+	// LastChange is the time of the last command in the log. It is set only for a standby that
+	// knows no leader.
+	LastChange time.Time `json:",omitzero"`
+	// Receiving is set while a stateless replica receives or installs a snapshot. Mismatched lists
+	// the indexes of the snapshots from which its log did not continue.
+	Receiving  bool     `json:",omitempty"`
+	Mismatched []uint64 `json:",omitempty"`
+}
+
+// CanElect reports whether the voters on the present drives are guaranteed to be able to elect a
+// leader. A quorum is not always enough, because a replica with a gap in its log may withhold its
+// vote until all voters have reported their last entries.
+func (g *GroupStatus) CanElect(voters, present []id.Drive) bool {
+	absent := func(d id.Drive) bool { return !slices.Contains(present, d) }
+	if len(voters) > 0 && !slices.ContainsFunc(voters, absent) {
+		return true
+	}
+	return IsQuorum(voters, func(d id.Drive) bool { return !absent(d) && !g.HasGap(d) })
+}
+
+// HasGap reports whether the log of the replica on a drive has a gap.
+func (g *GroupStatus) HasGap(d id.Drive) bool {
+	return slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.Drive == d && r.Gap })
+}
+
+// HasState reports whether the replica is running and has its group's state.
+func (r *ReplicaStatus) HasState() bool { return r.Failed == "" && !r.Stateless && r.RaftID != 0 }
+
+// NewerThan reports whether r has state and its log is more up to date than other's, by Raft's
+// election rule.
+func (r *ReplicaStatus) NewerThan(other *ReplicaStatus) bool {
+	return r.HasState() && (other.RaftID == 0 || r.LastTerm > other.LastTerm || r.LastTerm == other.LastTerm && r.Last > other.Last)
+}
+
+// DriveStatus describes the metadata service on one drive.
+type DriveStatus struct {
+	Drive    id.Drive
+	Out      string // the reason the drive runs no replicas, or "" if it is online
+	LogBytes int64
+	Verified bool `json:",omitempty"` // see DriveHandle.IsVerified
+}
+
+// Status describes all groups and the local drives.
+type Status struct {
+	Groups []GroupStatus
+	Drives []DriveStatus
+}
+
+// Merge adds the status that one drive reported for the group.
+func (g *GroupStatus) Merge(other GroupStatus) {
+	replicas := append(g.Replicas, other.Replicas...)
+	if !other.Leader.IsZero() {
+		*g = other
+	}
+	g.Replicas = replicas
+}

@@ -1,0 +1,25 @@
+// Package raftstate stores the state of a drive's replicas in its KV, caches it, and encodes it as
+// snapshot chunks.
+//
+// # Format
+//
+// The integers in keys are big-endian.
+//
+//	key                                     value
+//	'g' | range ID u64 | state machine key  the state machine's value
+//	"rc" | group u32                        range ID u64 | raft ID u64 | index of the last snapshot u64
+//	                                        | configuration
+//	"ra" | group u32                        raft ID u64 | applied index u64 | term of that entry u64
+//	"rf" | group u32                        raft ID u64 | lost members
+//
+// If an operator has forced a quorum, "rf" lists the lost members on whose behalf the replica
+// votes. Each item is a raft ID (u64), followed by one byte. The byte is 1 for a lost member, and 0
+// for a placeholder, which is a member without storage that temporarily replaces a lost member.
+//
+// Badger's own write-ahead logs (*.mem) are empty. Data that Badger has not yet flushed to its
+// tables exists only in the drive's logs. To reconstruct the state of a replica, read the keys with
+// its range ID, then apply the commands in its raft log that follow the applied index.
+//
+// When a snapshot is not used or a replica is dropped, its range of keys is orphaned. The janitor,
+// a background goroutine, deletes such ranges, at the latest after the next start.
+package raftstate
