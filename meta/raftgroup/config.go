@@ -12,13 +12,16 @@ import (
 
 	"holdfast/internal/fields"
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 )
 
 // The first byte of an encoded Config is its version. Version 2 is used only for a group that
-// has standbys, so that older releases can read all other configurations.
+// has standbys, and version 3 only for a group that has a lineage, so that older releases can read
+// all other configurations.
 const (
 	configVersion        = 1
 	standbyConfigVersion = 2
+	lineageConfigVersion = 3
 )
 
 // Config holds a group's Raft configuration and the drive of each member. It is part of the
@@ -27,8 +30,9 @@ type Config struct {
 	Next    uint64              // the next raft ID to assign; all lower IDs have been used
 	Members map[uint64]id.Drive // has one entry for each raft ID in conf
 	Conf    *pb.ConfState
-	// Standbys lists the learners that are permanent; see standby.go.
+	// Standbys lists the learners that are permanent.
 	Standbys []uint64
+	Lineage  history.Lineage
 }
 
 // EmptyConfig returns a configuration without members.
@@ -97,7 +101,7 @@ func (c *Config) MemberDrives(raftIDs []uint64) (drives []id.Drive) {
 // WithConfState returns a new configuration for the given Raft state. The added map holds the drive
 // of each new member.
 func (c *Config) WithConfState(conf *pb.ConfState, added map[uint64]id.Drive) *Config {
-	n := &Config{Next: c.Next, Members: make(map[uint64]id.Drive, len(c.Members)+1), Conf: conf}
+	n := &Config{Next: c.Next, Members: make(map[uint64]id.Drive, len(c.Members)+1), Conf: conf, Lineage: c.Lineage}
 	for _, raftID := range slices.Concat(conf.Voters, conf.Learners, conf.VotersOutgoing, conf.LearnersNext) {
 		n.Members[raftID] = cmp.Or(c.Members[raftID], added[raftID])
 		n.Next = max(n.Next, raftID+1)
@@ -113,7 +117,8 @@ func (c *Config) WithConfState(conf *pb.ConfState, added map[uint64]id.Drive) *C
 // Encode serializes the configuration in this format:
 //
 //	version u8 | next u64 | members u32 × (raftID u64, drive 16) | voters | learners |
-//	outgoing | learners next (each u32 × u64) | auto leave u8 | in version 2: standbys (u32 × u64)
+//	outgoing | learners next (each u32 × u64) | auto leave u8 | from version 2: standbys (u32 × u64) |
+//	in version 3: lineage
 func (c *Config) Encode() []byte {
 	b := append(make([]byte, 0, 64+24*len(c.Members)), configVersion)
 	b = binary.LittleEndian.AppendUint64(b, c.Next)
@@ -130,7 +135,11 @@ func (c *Config) Encode() []byte {
 	if c.Conf.GetAutoLeave() {
 		autoLeave = 1
 	}
-	if b = append(b, autoLeave); len(c.Standbys) > 0 {
+	switch b = append(b, autoLeave); {
+	case len(c.Lineage.Ends) > 0:
+		b[0] = lineageConfigVersion
+		b = c.Lineage.Append(appendRaftIDs(b, c.Standbys))
+	case len(c.Standbys) > 0:
 		b[0] = standbyConfigVersion
 		b = appendRaftIDs(b, c.Standbys)
 	}
@@ -156,7 +165,7 @@ func readRaftIDs(d *fields.Reader) (ids []uint64) {
 func DecodeConfig(b []byte) (*Config, error) {
 	d := fields.Reader{Buf: b}
 	version := d.Uint8()
-	if version != configVersion && version != standbyConfigVersion {
+	if version < configVersion || version > lineageConfigVersion {
 		return nil, fmt.Errorf("%w: unsupported group configuration version %d", ErrMalformedRecord, version)
 	}
 	c := &Config{Next: d.Uint64(), Members: make(map[uint64]id.Drive), Conf: &pb.ConfState{}}
@@ -172,10 +181,14 @@ func DecodeConfig(b []byte) (*Config, error) {
 	if d.Uint8() == 1 {
 		c.Conf.AutoLeave = new(true)
 	}
-	if version == standbyConfigVersion {
+	if version >= standbyConfigVersion {
 		c.Standbys = readRaftIDs(&d)
 	}
-	if d.Bad || d.Off != len(b) {
+	var err error
+	if version == lineageConfigVersion {
+		c.Lineage, err = history.DecodeLineage(d.Rest())
+	}
+	if err != nil || d.Bad || d.Off != len(b) {
 		return nil, fmt.Errorf("%w: invalid group configuration", ErrMalformedRecord)
 	}
 	return c, nil

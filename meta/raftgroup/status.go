@@ -7,6 +7,7 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 )
 
 // maxCaughtUpLag is the largest lag at which a standby counts as caught up. It allows for a few
@@ -25,6 +26,8 @@ type GroupStatus struct {
 	Members      []MemberStatus  // sorted by raft ID
 	Joint        bool            // whether the group is in a joint configuration
 	Replicas     []ReplicaStatus // the replicas on local drives
+	// Recoveries lists the recoveries in the leader's history, oldest first.
+	Recoveries []history.Recovery `json:",omitempty"`
 }
 
 // MemberStatus describes a member as seen by the leader.
@@ -152,7 +155,26 @@ type DriveStatus struct {
 	Drive    id.Drive
 	Out      string // the reason the drive runs no replicas, or "" if it is online
 	LogBytes int64
-	Verified bool `json:",omitempty"` // see DriveHandle.IsVerified
+	Verified bool `json:",omitempty"` // see replica.DriveHandle.IsVerified
+	// Histories is false if the drive's node runs release 0.5.0 or older.
+	Histories bool `json:",omitempty"`
+	// Kept lists the replicas of other histories on the drive.
+	Kept []KeptReplica `json:",omitempty"`
+}
+
+// KeptReplica describes a stopped replica that has changes which its group does not have. It stays
+// on its drive until an operator erases it.
+type KeptReplica struct {
+	Group uint32 `json:"group"`
+	// Since is when the replica was stopped. LastChange is the time of its last command, if known.
+	Since      time.Time `json:"since"`
+	LastChange time.Time `json:"last_change,omitzero"`
+	// Recovery is the ID of the recovery that superseded the replica. It is empty if the histories
+	// diverged without a recorded recovery.
+	Recovery string `json:"recovery,omitempty"`
+	// Quarantined is set unless the operator confirmed the replica's replacement in that recovery. The
+	// drive then accepts no other replica of the group.
+	Quarantined bool `json:"quarantined"`
 }
 
 // Status describes all groups and the local drives.

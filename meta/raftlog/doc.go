@@ -18,6 +18,7 @@
 //	               | voters | learners | outgoing voters | next learners (each u32 × raft ID u64)
 //	               | leave automatically u8
 //	               version 2, used only if the group has standbys, adds: | standbys u32 × raft ID u64
+//	               version 3, used once the group has a lineage, adds to version 2: | lineage
 //
 // A later section normally replaces the earlier sections of the same replica. However, rewriting a
 // replica's Raft state can take several records, and the old records must stay valid until the

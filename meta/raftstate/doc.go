@@ -10,10 +10,17 @@
 //	"rc" | group u32                        range ID u64 | raft ID u64 | index of the last snapshot u64
 //	                                        | configuration
 //	"ra" | group u32                        raft ID u64 | applied index u64 | term of that entry u64
+//	                                        | [time of the last command in ms u64]
+//	"rk" | group u32 | log range ID u64     a kept replica, as JSON
 //	"rf" | group u32                        raft ID u64 | lost members
 //
-// If an operator has forced a quorum, "rf" lists the lost members on whose behalf the replica
-// votes. Each item is a raft ID (u64), followed by one byte. The byte is 1 for a lost member, and 0
+// A kept replica belongs to another history of its group. Its record has the fields group, since,
+// last_change, recovery, quarantined, raft_id, range, applied, config (base64) and log_range. The
+// range holds its state, to which its whole log was applied. If the replica had no usable state, the
+// log range holds its entries instead: index u64 (big-endian) → term u64 | command.
+//
+// If a release up to 0.5.0 has forced a quorum, "rf" lists the lost members on whose behalf the replica
+// voted. Each item is a raft ID (u64), followed by one byte. The byte is 1 for a lost member, and 0
 // for a placeholder, which is a member without storage that temporarily replaces a lost member.
 //
 // Badger's own write-ahead logs (*.mem) are empty. Data that Badger has not yet flushed to its

@@ -56,3 +56,13 @@ type ReadTxn interface {
 	Err() error
 	Discard()
 }
+
+// Update runs write in a transaction, and commits the transaction unless write fails.
+func Update(kv KV, write func(Txn) error) error {
+	txn := kv.Begin(true)
+	defer txn.Discard()
+	if err := write(txn); err != nil {
+		return err
+	}
+	return txn.Commit()
+}

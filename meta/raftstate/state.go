@@ -2,8 +2,10 @@ package raftstate
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"time"
 
 	"holdfast/internal/fields"
 	"holdfast/meta/fsm"
@@ -41,10 +43,22 @@ type State struct {
 	RaftID  uint64
 	RangeID uint64
 	Applied history.EntryID
+	// LastChange is the time of the last applied command, if known.
+	LastChange time.Time
 	// Installed is the index of the latest installed snapshot.
 	Installed uint64
 	Config    *raftgroup.Config
 	Forced    map[uint64]bool // see loadLostMembers; loaded only when the drive is opened
+}
+
+// History returns the history that the state reflects.
+func (st *State) History() history.History {
+	return history.History{Lineage: st.Config.Lineage, Last: st.Applied}
+}
+
+// Delete deletes the state record of a group's replica, which leaves its range orphaned.
+func Delete(s fsm.Store, group uint32) error {
+	return cmp.Or(s.Delete(ConfigKey(group)), s.Delete(AppliedKey(group)), s.Delete(ForcedKey(group)))
 }
 
 // SaveConfig stores all of st except the applied entry.

@@ -42,6 +42,7 @@ type applyJob struct {
 	responses []*pb.Message
 	install   *installJob
 	drop      bool         // delete the replica from the KV
+	write     func() error // any other change to the KV
 	forced    []byte       // encoded list of lost members to store; see saveLostMembers
 	flushed   chan<- error // if not nil, receives the result of flushing the forced record
 
@@ -58,8 +59,9 @@ type applyResult struct {
 	r         *replica
 	responses []*pb.Message
 	install   *installJob
-	err       error // replica failure; the replica must stop
-	driveErr  error // KV failure; the drive must be taken offline
+	next      func() // continuation of storeDurably
+	err       error  // replica failure; the replica must stop
+	driveErr  error  // KV failure; the drive must be taken offline
 }
 
 // maxTxnBytes is the size at which the applier commits a transaction and starts a new one. With 16
@@ -108,7 +110,9 @@ func (a *applier) run() {
 }
 
 // needsOwnTxn reports whether the job cannot share a transaction with other jobs.
-func (j *applyJob) needsOwnTxn() bool { return j.install != nil || j.drop || j.forced != nil }
+func (j *applyJob) needsOwnTxn() bool {
+	return j.install != nil || j.drop || j.write != nil || j.forced != nil
+}
 
 // abandonJobs fails the proposals of jobs that will not be applied. The proposers receive an
 // UnknownOutcomeError.
@@ -134,6 +138,8 @@ func (a *applier) runJobs(jobs []applyJob) (err error) {
 		case j.drop:
 			a.shared.Discard(j.r.group)
 			err = a.deleteState(j.r)
+		case j.write != nil:
+			err = j.write()
 		case j.forced != nil:
 			err = a.storeLostMembers(j)
 		case j.install != nil:

@@ -116,6 +116,10 @@ func (l *loop) onApplied(result *applyResult) error {
 	if result.driveErr != nil {
 		return result.driveErr
 	}
+	if result.next != nil {
+		result.next()
+		return nil
+	}
 	r := result.r
 	if r.stopped {
 		return nil

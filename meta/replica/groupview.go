@@ -72,7 +72,7 @@ func (l *loop) leaderView(r *replica) *groupView {
 	}
 	v := &groupView{raftgroup.GroupStatus{
 		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.Term, Commit: r.hard.Commit, Last: r.st.Last(),
-		Joint: r.config.IsJoint(),
+		Joint: r.config.IsJoint(), Recoveries: r.config.Lineage.Recoveries,
 	}, r.config, !r.membership.unannounced, maps.Clone(r.lostMembers), r.learnerProgress(), maps.Clone(r.contacts)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		v.Members = append(v.Members, l.memberStatus(r, raftID, &p))

@@ -42,7 +42,7 @@ func (h *Host) Status(ctx context.Context) raftgroup.Status {
 
 // driveStatus returns the status of a drive and of the groups with a replica on it.
 func (h *Host) driveStatus(ctx context.Context, drive id.Drive) (status raftgroup.DriveStatus, groups []raftgroup.GroupStatus) {
-	status.Drive = drive
+	status.Drive, status.Histories, status.Kept = drive, true, h.Kept(drive)
 	l := h.driveLoop(drive)
 	if err := h.driveError(drive); err != nil {
 		status.Out = err.Error()
