@@ -233,7 +233,7 @@ const firstIndex = 1
 // loadStoredReplica adds one group's replica from the database to the given map.
 func (db *database) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, config []byte) {
 	applied, err := db.get(append([]byte(appliedPrefix), encodedGroup...))
-	if err != nil || len(applied) != 24 {
+	if err != nil || len(applied) < 24 {
 		return // the replica was still being created
 	}
 	group := binary.BigEndian.Uint32(encodedGroup)
