@@ -306,7 +306,7 @@ func (d *Directory) watchLayout(ctx context.Context, metadata Metadata, layouts 
 		cancel()
 		if err != nil {
 			d.cfg.Logger.Debug("cannot read the cluster layout", "error", err)
-		} else if l := a.GetLayout(); l != nil && l.Version >= known {
+		} else if l := a.GetLayout(); l != nil { // the version decreases if the system group is recovered
 			known = l.Version
 			select {
 			case layouts <- l:

@@ -19,6 +19,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
+	"holdfast/meta/raftgroup"
 )
 
 // backgroundStopTimeout is how long shutdown waits for each background component. The limit is
@@ -75,7 +76,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	if err != nil {
 		return err
 	}
-	replicas, err := replicaplan.New(replicaplan.Config{Layout: s.directory, Monitor: r, Groups: host, Members: groupMembers, Logger: s.cfg.Logger})
+	replicas, err := replicaplan.New(replicaplan.Config{Layout: s.directory, Monitor: r, Groups: host, Members: groupMembers, ClusterStatus: s.groupStatus, Logger: s.cfg.Logger})
 	if err != nil {
 		return err
 	}
@@ -94,6 +95,14 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	}
 	s.onShutdown(stageMaintenance, startBackground(extraJobs...))
 	return nil
+}
+
+// groupStatus returns the status of the metadata groups on all nodes that respond.
+func (s *server) groupStatus(ctx context.Context) raftgroup.Status {
+	if s.network != nil {
+		return s.network.router.Status(ctx)
+	}
+	return s.core.storage.host.Status(ctx)
 }
 
 // dialPeer returns a connection to another node. It must not be called on a standalone server.

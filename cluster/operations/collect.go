@@ -108,7 +108,7 @@ func isFullyRedundant(cs *clusterState, reports []nodeReport, s *Status) bool {
 		}
 	}
 	for i := range s.Groups {
-		if len(s.Groups[i].Trouble) > 0 {
+		if len(s.Groups[i].Trouble) > 0 || cs.IsRegrowing(&cs.groups[i]) {
 			return false
 		}
 	}

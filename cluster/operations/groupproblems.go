@@ -86,7 +86,22 @@ func (cs *clusterState) addGroupProblems(l *health.List) {
 	if lines > maxGroupLines {
 		l.Add(health.GroupDegraded, wholeCluster(), "See `holdfast admin status --groups`", "and %d more metadata group problems", lines-maxGroupLines)
 	}
+	if n := cs.countRegrowingGroups(); n > 0 {
+		want, _ := cs.DesiredReplicaCounts()
+		l.Add(health.GroupDegraded, wholeCluster(), "They grow automatically. If this persists, add drives, or erase quarantined replicas",
+			"%d of %d metadata groups have fewer than %d replicas after a recovery", n, len(cs.groups), want)
+	}
 	if short > 0 {
 		l.Add(health.GroupDegraded, wholeCluster(), "", "%d of %d metadata groups have replicas on unreachable or lost drives", short, len(cs.groups))
 	}
+}
+
+// countRegrowingGroups returns the number of recovered groups that have too few voters.
+func (cs *clusterState) countRegrowingGroups() (n int) {
+	for i := range cs.groups {
+		if cs.IsRegrowing(&cs.groups[i]) {
+			n++
+		}
+	}
+	return n
 }

@@ -138,7 +138,7 @@ func (cs *clusterState) suggestScheme() (scheme, benefit string) {
 	unsafe := current.M < minSafeParity || now.MayFail.Nodes != nil && now.MayFail.Nodes.Reads < min(1, next.MayFail.Nodes.Reads)
 	percent := 100 * (float64(next.UsableBytes)/float64(max(1, now.UsableBytes)) - 1)
 	switch {
-	case next.UsableFreeBytes <= 0 || toleratesLess(&next.MayFail, &now.MayFail):
+	case next.UsableFreeBytes <= 0 || now.UsableBytes <= 0 || s.M < current.M || toleratesLess(&next.MayFail, &now.MayFail):
 	case safer && larger:
 		return s.String(), fmt.Sprintf("tolerates more failures and holds %.0f%% more", percent)
 	case larger:

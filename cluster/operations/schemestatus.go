@@ -198,14 +198,14 @@ func (cs *clusterState) schemeData() []SchemeData {
 // groups that have no leader, a different number of voters or standbys, or a standby that has not
 // caught up.
 func (cs *clusterState) replicaProgress() (wanted, groupsLeft int) {
-	if !cs.UsesRoles() {
+	if !cs.UsesRoles() && cs.countRegrowingGroups() == 0 {
 		return cs.maxVoters(), 0
 	}
 	wanted, _ = cs.DesiredReplicaCounts()
 	for i := range cs.groups {
 		g := &cs.groups[i]
 		lagging := slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.Standby && !m.IsCaughtUpStandby() })
-		if lagging || !cs.HasDesiredReplicas(g) {
+		if lagging || cs.FollowsScheme(g) && !cs.HasDesiredReplicas(g) {
 			groupsLeft++
 		}
 	}

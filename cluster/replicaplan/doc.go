@@ -8,9 +8,12 @@
 //     can replace it and a smaller group tolerates more failures. A voter that is only briefly
 //     offline is not dead. These steps do not wait for anything, and cannot be paused.
 //  2. The scheme. The group gets the number of voters and standbys that the scheme and the metadata
-//     drives call for. If the ideal drives are offline or full, other drives are used.
+//     drives call for. If the ideal drives are offline or full, other drives are used. A group
+//     that a recovery has reduced to one voter grows even while rebalancing is paused.
 //  3. Balance. A voter moves if its drive is draining, if the move spreads the group more widely,
 //     or if its drive has at least two more replicas than the target.
+//
+// A drive with a quarantined replica of a group is never chosen for that group.
 //
 // Healthy voters change only while all voters of the group are ready. No step reduces the number of
 // voters that may fail below both its current and its final value.

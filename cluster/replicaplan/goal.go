@@ -20,7 +20,7 @@ type goal struct {
 
 // wantedVoters returns the number of voters that the scheme calls for.
 func (s *situation) wantedVoters() int {
-	if !s.drives.UsesRoles() {
+	if !s.drives.FollowsScheme(s.group) {
 		return len(s.voters())
 	}
 	n, _ := s.drives.DesiredReplicaCounts()
@@ -30,8 +30,13 @@ func (s *situation) wantedVoters() int {
 // accepts reports whether d can become a voter or a standby now. An existing standby needs no free
 // space for that.
 func (s *situation) accepts(d id.Drive) bool {
+	if s.isQuarantined(d) {
+		return false
+	}
 	return s.drives.AcceptsReplicas(d) || s.isStaying(d) && s.drives.Alive(d) && slices.Contains(shardmove.Standbys(s.group), d)
 }
+
+func (s *situation) isQuarantined(d id.Drive) bool { return slices.Contains(s.quarantined, d) }
 
 func (s *situation) isStaying(d id.Drive) bool { return s.drives.Disposition(d) == shardmove.Staying }
 
@@ -47,7 +52,7 @@ func (s *situation) goal() goal {
 	// The ideal includes drives that are briefly offline, and full metadata drives, so that neither
 	// condition moves replicas away and back.
 	g := s.planRoles(want, copies, func(d id.Drive) bool {
-		return keeps(d) || s.accepts(d) || s.isStaying(d) && (s.drives.IsMetadata(d) || !s.drives.Alive(d) && s.downtime(d) < s.repairAfter)
+		return keeps(d) || s.accepts(d) || s.isStaying(d) && !s.isQuarantined(d) && (s.drives.IsMetadata(d) || !s.drives.Alive(d) && s.downtime(d) < s.repairAfter)
 	})
 	added := slices.Concat(without(g.voters, voters), without(g.standbys, voters, standbys))
 	if !slices.ContainsFunc(added, func(d id.Drive) bool { return !s.accepts(d) }) {
@@ -63,11 +68,15 @@ func (s *situation) goal() goal {
 }
 
 // planRoles returns the best goal on the eligible drives. If they are too few, the group grows only
-// to an odd size, and does not shrink below want.
+// to an odd size, and does not shrink below want. A recovered group also grows to two voters, because
+// it would otherwise have only one copy.
 func (s *situation) planRoles(want, copies int, eligible func(id.Drive) bool) goal {
 	g := goal{priority: forScheme}
 	g.voters, g.standbys = s.drives.PlanRoles(s.group, want, copies, eligible)
 	g.size = max(len(g.voters)-1+len(g.voters)%2, min(want, len(s.voters())))
+	if len(g.voters) == 2 && s.drives.IsRegrowing(s.group) {
+		g.size = 2
+	}
 	g.lacksCopies = len(slices.DeleteFunc(slices.Concat(g.voters, g.standbys), s.drives.IsMetadata)) < copies
 	return g
 }
@@ -76,7 +85,7 @@ func (s *situation) planRoles(want, copies int, eligible func(id.Drive) bool) go
 // healthy drive rebuilds its own replica. Otherwise an interrupted move is resumed, or else the
 // drive that spreads the group most widely is chosen.
 func (s *situation) replacement(from id.Drive) (best id.Drive) {
-	if s.isStaying(from) && s.drives.Alive(from) && !s.hasTwoVoters(from) {
+	if s.isStaying(from) && s.drives.Alive(from) && !s.hasTwoVoters(from) && !s.isQuarantined(from) {
 		return from
 	}
 	voters := s.voters()

@@ -58,7 +58,7 @@ type Monitor interface {
 	RepairAfter() time.Duration
 }
 
-// Config holds the dependencies of a Manager. All are required.
+// Config holds the dependencies of a Manager. All except ClusterStatus are required.
 type Config struct {
 	Layout  shardmove.Layout
 	Monitor Monitor
@@ -66,7 +66,9 @@ type Config struct {
 	// Members maps each group in the cluster to the drives that hold its replicas. Groups that do
 	// not respond are omitted.
 	Members func(ctx context.Context) map[uint32][]id.Drive
-	Logger  *slog.Logger
+	// ClusterStatus returns the status of the drives on all nodes. It defaults to Groups.Status.
+	ClusterStatus func(ctx context.Context) raftgroup.Status
+	Logger        *slog.Logger
 }
 
 // Progress describes the replica changes in the groups that this node leads. It does not cover the
@@ -98,6 +100,9 @@ type Manager struct {
 	counts      map[id.Drive]int
 	countedAt   time.Time // zero if counts is outdated
 	moved, done int64     // replicas moved since startup; steps completed since the job was idle
+
+	quarantined   map[uint32][]id.Drive // by group, as of quarantinedAt
+	quarantinedAt time.Time
 }
 
 // groupState holds the history of a group since this node became its leader.
@@ -113,6 +118,9 @@ type groupState struct {
 func New(cfg Config) (*Manager, error) {
 	if err := kind.Require("replicaplan", &cfg, "Layout", "Monitor", "Groups", "Members", "Logger"); err != nil {
 		return nil, err
+	}
+	if cfg.ClusterStatus == nil {
+		cfg.ClusterStatus = cfg.Groups.Status
 	}
 	m := &Manager{cfg: cfg, driveSets: shardmove.DriveSetCache{Layout: cfg.Layout}, wake: make(chan struct{}, 1), groups: map[uint32]*groupState{}}
 	m.progress.Store(&Progress{})
@@ -162,10 +170,14 @@ func (m *Manager) poll(ctx context.Context) error {
 		s := situation{drives: drives, group: g, downtime: m.cfg.Monitor.Downtime, missingFor: state.trackMissing(g),
 			repairAfter: m.cfg.Monitor.RepairAfter(), counts: m.counts, settled: settled, failures: state.failures}
 		next := s.next()
+		if next.action != nothing || state.run != nil {
+			s.quarantined = m.quarantinedDrives(ctx, g.Group)
+			next = s.next()
+		}
 		p.add(drives, g, next.action != nothing && next.priority != forSafety || state.run != nil && state.run.priority != forSafety)
 		switch {
 		case state.run != nil:
-			state.run.supervise(drives, next)
+			state.run.supervise(drives, next, s.quarantined)
 			jobs.Advance(ctx, 0) // a step can take hours, and fails if it stalls
 		case next.action == nothing:
 			state.failures, state.lastError = 0, nil
@@ -213,7 +225,7 @@ func (m *Manager) ledGroups(ctx context.Context) []raftgroup.GroupStatus {
 			return false
 		}
 		if state.run != nil {
-			state.run.supervise(m.driveSets.Current(), step{})
+			state.run.supervise(m.driveSets.Current(), step{}, nil)
 		}
 		return state.run == nil // a step continues if leadership passes between local drives
 	})
@@ -223,6 +235,25 @@ func (m *Manager) ledGroups(ctx context.Context) []raftgroup.GroupStatus {
 		}
 	}
 	return led
+}
+
+// quarantinedDrives returns the drives that have a quarantined replica of a group. The result is
+// cached for idleInterval.
+func (m *Manager) quarantinedDrives(ctx context.Context, group uint32) []id.Drive {
+	if time.Since(m.quarantinedAt) >= idleInterval {
+		ctx, cancel := context.WithTimeout(ctx, countTimeout)
+		defer cancel()
+		m.quarantined = map[uint32][]id.Drive{}
+		for _, d := range m.cfg.ClusterStatus(ctx).Drives {
+			for _, k := range d.Kept {
+				if k.Quarantined {
+					m.quarantined[k.Group] = append(m.quarantined[k.Group], d.Drive)
+				}
+			}
+		}
+		m.quarantinedAt = time.Now()
+	}
+	return m.quarantined[group]
 }
 
 // countReplicas updates m.counts if it may be outdated.

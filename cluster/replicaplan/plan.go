@@ -21,6 +21,7 @@ type situation struct {
 	missingFor  map[uint64]time.Duration
 	repairAfter time.Duration
 	counts      map[id.Drive]int // replicas of all groups per drive; nil if unknown
+	quarantined []id.Drive       // drives that reject replicas of the group
 	settled     bool             // the drives have not changed recently
 	failures    int              // consecutive failed steps of the group
 }
@@ -79,7 +80,7 @@ func (s *situation) next() step {
 	if interrupted && next.action != postpone && next.action != move && (next.action != setRole || next.priority != forSafety && next.to != learner) {
 		return step{action: cancelMove, priority: forScheme}
 	}
-	if !s.settled && next.priority != forSafety && next.action != nothing {
+	if !s.settled && next.priority != forSafety && next.action != nothing && !s.drives.IsRegrowing(s.group) {
 		next.action = postpone
 	}
 	return next
@@ -116,7 +117,7 @@ func (s *situation) repair() step {
 	}
 	// The quorum shrinks by one for every two voters that are removed. Without roles, the size of
 	// the group is the only record of how many voters it should have.
-	if drop >= 0 && (n > want || s.drives.UsesRoles() && n > minVoters && (n%2 == 0 || len(dead) > 1)) {
+	if drop >= 0 && (n > want || s.drives.FollowsScheme(s.group) && n > minVoters && (n%2 == 0 || len(dead) > 1)) {
 		return step{action: setRole, to: dead[drop].Drive, role: replica.NoRole}
 	}
 	return step{action: blocked, reason: "no drive can replace a lost replica; add a drive or free up space"}
@@ -179,6 +180,8 @@ func (s *situation) approach(g goal) step {
 		return slices.Contains(standbys, d) && s.drives.Alive(d) && !s.isCurrentStandby(d)
 	})
 	switch {
+	case grow && s.drives.IsRegrowing(s.group) && s.group.Stable(): // needs no standbys, which old protocol levels lack
+		return give(missing[0], replica.Voter)
 	case (grow || swap || shrink) && s.drives.View.Settings.GetRebalancePaused() && !slices.Contains(missing, learner):
 		return step{action: paused, priority: g.priority} // A pause does not stop a change that has started.
 	case (grow || swap || shrink) && !s.group.Stable():

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
+	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta/raftgroup"
@@ -15,8 +17,9 @@ import (
 )
 
 var (
-	errPreempted     = errors.New("a repair takes precedence")
-	errTargetOffline = errors.New("the target drive is offline or leaving the cluster")
+	errPreempted         = errors.New("a repair takes precedence")
+	errTargetQuarantined = errors.New("the target drive has a quarantined replica")
+	errTargetOffline     = errors.New("the target drive is offline or leaving the cluster")
 )
 
 // run is a step in progress.
@@ -79,11 +82,13 @@ func (m *Manager) apply(ctx context.Context, group uint32, s step) (err error) {
 }
 
 // supervise cancels the step if its target stays unhealthy, or if it delays a repair.
-func (r *run) supervise(drives *shardmove.DriveSet, next step) {
+func (r *run) supervise(drives *shardmove.DriveSet, next step, quarantined []id.Drive) {
 	adds := r.action == move || r.role != replica.NoRole
 	switch {
 	case r.priority != forSafety && next.priority == forSafety && next.isChange():
 		r.cancel(errPreempted)
+	case adds && slices.Contains(quarantined, r.to):
+		r.cancel(errTargetQuarantined)
 	case !adds || drives.Alive(r.to) && drives.Disposition(r.to) == shardmove.Staying:
 		r.healthyAt = time.Now()
 	case time.Since(r.healthyAt) >= unhealthyTargetTimeout:

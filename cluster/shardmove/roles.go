@@ -32,9 +32,24 @@ func (s *DriveSet) UsesRoles() bool {
 	return !s.View.SchemeSet.IsZero() || slices.ContainsFunc(s.View.Drives, func(d cluster.DriveView) bool { return d.Metadata })
 }
 
+// FollowsScheme reports whether DesiredReplicaCounts determines the size of g. Otherwise the group
+// keeps its number of voters. A recovery reduces that number to one.
+func (s *DriveSet) FollowsScheme(g *raftgroup.GroupStatus) bool {
+	return s.UsesRoles() || len(g.Recoveries) > 0
+}
+
+// IsRegrowing reports whether g has been recovered, and has fewer voters than it should have.
+func (s *DriveSet) IsRegrowing(g *raftgroup.GroupStatus) bool {
+	if len(g.Recoveries) == 0 {
+		return false
+	}
+	want, _ := s.DesiredReplicaCounts()
+	return len(Voters(g)) < want
+}
+
 // DesiredReplicaCounts returns how many voters each group should have, and how many of its replicas
-// should be on data drives. It applies only if UsesRoles is true. dataCopies is 0 if no metadata
-// drive remains in the cluster, because all voters are then on data drives.
+// should be on data drives. It applies only if FollowsScheme is true. dataCopies is 0 if no
+// metadata drive remains in the cluster, because all voters are then on data drives.
 func (s *DriveSet) DesiredReplicaCounts() (voters, dataCopies int) {
 	metadata, data, paths := 0, 0, map[string]bool{}
 	for i := range s.View.Drives {
