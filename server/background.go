@@ -57,10 +57,11 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
 		dial = s.dialPeer
 	}
+	guard := &cluster.DeletionGuard{Metadata: c.meta, Status: s.groupStatus}
 	r, err := repair.New(repair.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, LocalDrives: c.storage.routes.All, Layout: s.directory,
 		Groups: host, Dial: dial, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading, Guard: guard, IsQuarantined: c.storage.hasQuarantinedReplica,
 		ScrubInterval: s.cfg.ScrubInterval, ScrubDrive: c.storage.opener.VerifyAndRepair, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect,
 	})
 	if err != nil {
@@ -80,7 +81,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	if err != nil {
 		return err
 	}
-	l, err := s.newLifecycleRunner(c)
+	l, err := s.newLifecycleRunner(c, guard)
 	if err != nil {
 		return err
 	}
@@ -113,7 +114,7 @@ func (s *server) dialPeer(address string) grpc.ClientConnInterface {
 // newLifecycleRunner creates the runner that applies lifecycle rules. The runner handles only the
 // groups for which this node is the leader. newLifecycleRunner returns nil if lifecycle rules are
 // disabled.
-func (s *server) newLifecycleRunner(c *core) (*lifecycle.Runner, error) {
+func (s *server) newLifecycleRunner(c *core, guard *cluster.DeletionGuard) (*lifecycle.Runner, error) {
 	if s.cfg.LifecycleInterval < 0 {
 		return nil, nil
 	}
@@ -121,7 +122,7 @@ func (s *server) newLifecycleRunner(c *core) (*lifecycle.Runner, error) {
 		s.cfg.Logger.Warn("--lifecycle-debug-interval is for tests only: lifecycle rules will delete objects early", "day", day.String())
 	}
 	return lifecycle.New(lifecycle.Config{
-		Metadata: c.meta, Groups: c.storage.host, Clocks: s.directory.Clocks,
+		Metadata: c.meta, Groups: c.storage.host, Clocks: s.directory.Clocks, Guard: guard,
 		Level:    func() release.Level { return s.directory.View().Level },
 		Interval: s.cfg.LifecycleInterval, Day: s.cfg.LifecycleDay, Audit: s.audit, Logger: s.cfg.Logger,
 	})
@@ -141,7 +142,7 @@ func (s *server) initMetadataBackups() (err error) {
 	st := s.core.storage
 	s.backups, err = metabackup.New(metabackup.Config{
 		Groups: st.host, View: s.directory.View, Off: s.cfg.NoMetadataBackup, Now: time.Now, Logger: s.cfg.Logger,
-		Dial: s.dialPeer,
+		Dial: s.dialPeer, Kept: st.host.Kept,
 		Drive: func(driveID id.Drive) (metabackup.Drive, bool) {
 			d, _ := st.routes.Drive(driveID)
 			local, ok := d.(metabackup.Drive)

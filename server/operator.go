@@ -20,7 +20,8 @@ func (s *server) newOperator(accessStore *access.Store) (*operations.Operator, e
 		Replicas: c.replicas.Progress, Condition: func() operations.Condition { return s.condition(accessStore) },
 		RepairAfter: s.cfg.Network.RepairAfter, ReclaimAfter: s.cfg.ReclaimAfter, Secrets: s.cfg.keys,
 		History: s.metrics.History, ReplicationStats: s.replicationStats, Version: s.cfg.Version, Audit: s.audit, Logger: s.cfg.Logger,
-		Traces: &s.frontend.traces, Check: func(ctx context.Context) (health.List, error) { return s.exchangeProblems(ctx, accessStore) },
+		EraseKept: c.storage.host.EraseKept,
+		Traces:    &s.frontend.traces, Check: func(ctx context.Context) (health.List, error) { return s.exchangeProblems(ctx, accessStore) },
 	}
 	if len(s.cfg.Data) > 0 { // a front node cannot add drives, because they would be missing after every restart
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath

@@ -5,7 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"holdfast/internal/id"
 	"holdfast/internal/wait"
+	"holdfast/meta/raftgroup"
 )
 
 const (
@@ -51,4 +53,10 @@ func (s *storage) quarantineNotes() (notes []string) {
 		}
 	}
 	return notes
+}
+
+// hasQuarantinedReplica reports whether a local drive has a replica of another history, which may need
+// any of the drive's shards and backups.
+func (s *storage) hasQuarantinedReplica(d id.Drive) bool {
+	return slices.ContainsFunc(s.host.Kept(d), func(k raftgroup.KeptReplica) bool { return k.Quarantined })
 }

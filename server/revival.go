@@ -23,8 +23,8 @@ func (s *server) enableRevival(c *core) error {
 	s.reviver = revive.New(revive.Config{
 		Cluster: c.storage.cluster, Groups: groups, Sources: sources, View: s.directory.View, Logger: s.cfg.Logger,
 		ResetStartTokens: func(ctx context.Context) error { return cluster.ResetStartTokens(ctx, c.meta) },
-		RecordRollback: func(ctx context.Context, unlessSince uint64) error {
-			return cluster.RecordRollback(ctx, c.meta, time.Now(), unlessSince)
+		RecordRollback: func(ctx context.Context, _ uint64) error {
+			return cluster.RecordUnannouncedRollback(ctx, c.meta, time.Now().String(), time.Now())
 		},
 	})
 	s.onShutdown(stageRevival, s.reviver.Close)

@@ -430,7 +430,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 		Credentials: accessStore.Lookup, IsOperator: s.isOperator, ClientInfo: api.PolicyClient, Simulator: api, Subjects: accessStore,
 		Region: s.cfg.Region, AnyRegion: s.cfg.AnyRegion,
 		Operator: operator, Revival: s.reviver, Lost: lostObjects{s}, Activity: operator, Traces: operator, AuditLogs: operator,
-		Growth: growthRecorder, Backups: s.backups, Accounts: accessStore, Buckets: engine,
+		Growth: growthRecorder, Backups: s.backups, Recoveries: operator, Accounts: accessStore, Buckets: engine,
 		ListBucketUsers: func(ctx context.Context, bucket string) (permissions.BucketUsers, error) {
 			return api.ListBucketUsers(ctx, accessStore, bucket)
 		},

@@ -71,6 +71,8 @@ type Config struct {
 	// Revival recovers metadata groups that have lost their quorum. If nil, the recovery endpoints
 	// are disabled.
 	Revival *revive.Reviver
+	// Recoveries completes recoveries. If nil, its endpoints are disabled.
+	Recoveries Recoveries
 	// Backups starts metadata backups. If nil, the metadata/backup endpoint is disabled.
 	Backups Backups
 	// Lost finds unreadable object versions. If nil, the endpoints for lost versions are disabled.
@@ -161,6 +163,7 @@ func (c *Config) routes() []*route {
 	}
 	add(c.Operator != nil, slices.Concat(statusRoutes(), layoutRoutes(), schemeRoutes(), taskRoutes())...)
 	add(c.Revival != nil, revivalRoutes()...)
+	add(c.Recoveries != nil, AcknowledgeRecoveries.route, EraseKeptReplicas.route)
 	add(c.Backups != nil, StartBackup.route)
 	add(c.Lost != nil, lostRoutes()...)
 	add(c.Activity != nil, GetActivity.route)

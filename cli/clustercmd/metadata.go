@@ -21,7 +21,7 @@ import (
 const backupIdleTimeout = 90 * time.Second
 
 func newMetadataCmd(cli *session.CLI) *cobra.Command {
-	return cmdline.Group("metadata", "Back up the metadata",
+	return cmdline.Group("metadata", "Back up the metadata, or complete its recovery",
 		`The metadata holds the names of all objects, their sealed keys, and the contents of small objects.`,
 		"  holdfast admin metadata backup",
 		cli.Command(&cobra.Command{
@@ -33,7 +33,48 @@ admin revive" use them if the metadata is lost. If you interrupt the command, th
 
 Exit status: 0 if every group was backed up with all its copies; 1 otherwise.`,
 			Example: "  holdfast admin metadata backup",
-		}, func(ctx context.Context, s *session.Session, _ []string) error { return BackUpMetadata(ctx, s) }))
+		}, func(ctx context.Context, s *session.Session, _ []string) error { return BackUpMetadata(ctx, s) }),
+		newAcknowledgeCmd(cli), newEraseCmd(cli))
+}
+
+func newAcknowledgeCmd(cli *session.CLI) *cobra.Command {
+	return cli.Command(&cobra.Command{
+		Use:   "acknowledge CODE",
+		Short: "Resume automatic deletions after a recovery",
+		Long: `After a recovery, the metadata may lack recent changes. Lifecycle rules and the deletion of orphan
+shards are paused until you run this command with the code from "holdfast admin status".
+
+First repeat the lost changes to users, keys, policies, locks and lifecycle rules, and rescue the
+objects that are missing. Their shards are deleted afterward.`,
+		Example: "  holdfast admin metadata acknowledge 3f2a77c1",
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		r, err := admin.AcknowledgeRecoveries.Call(ctx, s.Client, admin.Confirmation{Code: args[0]})
+		if err != nil {
+			return err
+		}
+		text := "Acknowledged. Lifecycle rules and the deletion of orphan shards resume."
+		if r.Count == 0 {
+			text = "No recovery is pending."
+		}
+		return s.Print(r, func() { fmt.Fprintln(s.Out, text) })
+	})
+}
+
+func newEraseCmd(cli *session.CLI) *cobra.Command {
+	return cli.Command(&cobra.Command{
+		Use:   "erase DRIVE CODE",
+		Short: "Erase the metadata of other histories from a drive",
+		Long: `Permanently erases the replicas that a drive has quarantined, or has kept after a recovery. They hold
+changes that the cluster does not have, so first save the objects that you need with "holdfast rescue".
+The cluster's current metadata is not affected. "holdfast admin status" shows the drive ID and the code.`,
+		Example: "  holdfast admin metadata erase 5a1f0c3b 9e04d2b6",
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		r, err := admin.EraseKeptReplicas.Call(ctx, s.Client, admin.Erasure{Drive: args[0], Code: args[1]})
+		if err != nil {
+			return err
+		}
+		return s.Print(r, func() { fmt.Fprintf(s.Out, "Erased %s.\n", display.Plural(r.Count, "kept replica")) })
+	})
 }
 
 // BackUpMetadata starts a metadata backup, and shows its progress until it is complete.

@@ -67,6 +67,9 @@ func (g *groupScan) applyAction(ctx context.Context, b *bucket, key string, cmd 
 	if err := g.checkBucketUnchanged(ctx, b); err != nil {
 		return false, err
 	}
+	if err := g.checkRecoveries(ctx); err != nil {
+		return false, err
+	}
 	if g.cfg.Audit.RejectsChanges() {
 		return false, kind.New(kind.Unavailable, "lifecycle: cannot write the audit log")
 	}

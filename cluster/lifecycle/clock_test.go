@@ -2,7 +2,6 @@ package lifecycle
 
 import (
 	"errors"
-	"math"
 	"strings"
 	"testing"
 	"time"
@@ -89,10 +88,11 @@ func TestRollbackSuspendsDeletion(t *testing.T) {
 	w.put(metapb.Versioning_ENABLED, "k", "v1", 200*time.Hour, false)
 	w.put(metapb.Versioning_ENABLED, "k", "v2", 100*time.Hour, false)
 	for i, want := range []string{"k/v2 k/v1", "k/v2"} {
-		if err := cluster.RecordRollback(t.Context(), w, w.now.Add(-time.Duration(i)*cluster.RollbackGracePeriod), math.MaxUint64); err != nil {
+		all, err := cluster.SyncRecoveries(t.Context(), w, cluster.Recoveries{{ID: "a", Parts: []string{"1"}}})
+		if err = errors.Join(err, all[:i].Acknowledge(t.Context(), w)); err != nil {
 			t.Fatal(err)
 		}
-		err := w.runner(nil).newGroupScan(oneGroup).scanIfDue(t.Context())
+		err = w.runner(nil).newGroupScan(oneGroup).scanBuckets(t.Context()) // a scan that has already started
 		if got := w.remainingVersions(); got != want {
 			t.Errorf("remaining versions are %q, want %q (error: %v)", got, want, err)
 		}

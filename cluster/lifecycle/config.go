@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"holdfast/bucket/lifecycle"
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/audit"
 	"holdfast/internal/release"
@@ -25,6 +26,8 @@ type Config struct {
 	// Groups is checked before each deletion and after each page. If it is nil, this node counts as
 	// the leader of all groups.
 	Groups Groups
+	// Guard pauses the rules after a recovery. By default, only stored recoveries count.
+	Guard *cluster.DeletionGuard
 	// Level returns the cluster's active protocol level. It defaults to the highest level that this
 	// build supports.
 	Level func() release.Level
@@ -63,6 +66,7 @@ func (c *Config) validate() error {
 		return errors.New("lifecycle: Interval and Day must not be negative")
 	}
 	c.Interval = cmp.Or(c.Interval, lifecycle.Day)
+	c.Guard = cmp.Or(c.Guard, &cluster.DeletionGuard{Metadata: c.Metadata})
 	c.Day = cmp.Or(c.Day, lifecycle.Day)
 	c.saveInterval = cmp.Or(c.saveInterval, time.Minute)
 	c.scanRate = cmp.Or(c.scanRate, 5000)

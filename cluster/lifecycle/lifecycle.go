@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"holdfast/cluster"
 	"holdfast/cluster/jobs"
 	"holdfast/internal/kind"
 )
@@ -91,15 +90,21 @@ func (g *groupScan) scanIfDue(ctx context.Context) error {
 	if !g.cursor.isDue(g.cfg.Now(), g.cfg.Interval) {
 		return g.saveCursor(ctx)
 	}
-	// A rollback can bring back deleted rules, and remove the tags and locks that protected objects.
-	paused, err := cluster.InRollbackGracePeriod(ctx, g.cfg.Metadata, g.cfg.Now())
-	if paused {
-		jobs.RunAgainIn(ctx, min(time.Minute, g.cfg.Interval))
-	}
-	if paused || err != nil {
-		return cmp.Or(err, jobs.ErrPaused)
+	if err := g.checkRecoveries(ctx); err != nil {
+		return err
 	}
 	return g.scanBuckets(ctx)
+}
+
+// checkRecoveries returns jobs.ErrPaused while a recovery is pending. A recovery can bring back
+// deleted rules, and remove the tags and locks that protected objects.
+func (g *groupScan) checkRecoveries(ctx context.Context) error {
+	paused, err := g.cfg.Guard.IsPaused(ctx, g.group)
+	if paused {
+		jobs.RunAgainIn(ctx, min(time.Minute, g.cfg.Interval))
+		return jobs.ErrPaused
+	}
+	return err
 }
 
 // isTransient reports whether err is a temporary failure that is worth retrying.

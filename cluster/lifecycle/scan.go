@@ -180,7 +180,7 @@ func (g *groupScan) handleScanError(ctx context.Context, b *bucket, err error) e
 	case kind.Is(err, kind.NoSuchBucket):
 		g.finishBucket(b.Name)
 		return nil
-	case ctx.Err() != nil || errors.Is(err, errNotLeader) || isTransient(err):
+	case ctx.Err() != nil || errors.Is(err, errNotLeader) || errors.Is(err, jobs.ErrPaused) || isTransient(err):
 		return err
 	}
 	if at := fmt.Sprint(g.cursor); at != g.failedCursor {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,6 +14,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/vfs"
 	"holdfast/meta/backup"
+	"holdfast/meta/raftgroup"
 )
 
 const (
@@ -92,6 +94,9 @@ func (j *Job) changeFile(ctx context.Context, c *call) error {
 	if j.cfg.Off {
 		return errors.New("metadata backups are turned off on this node")
 	}
+	if c.Op != opAbort && j.isQuarantined(c.Drive) {
+		return errors.New("the drive has quarantined metadata")
+	}
 	return j.useDrive(ctx, c.Drive, len(c.data), func(fsys vfs.FS, dir string) error {
 		path := backup.Path(dir, backup.Header{Group: c.Group, Time: c.Time})
 		if c.Op == opAppend {
@@ -110,6 +115,10 @@ func (j *Job) changeFile(ctx context.Context, c *call) error {
 		}
 		return fmt.Errorf("unknown operation %q", c.Op)
 	})
+}
+
+func (j *Job) isQuarantined(drive id.Drive) bool {
+	return slices.ContainsFunc(j.cfg.Kept(drive), func(k raftgroup.KeptReplica) bool { return k.Quarantined })
 }
 
 // onlineDrives returns the local drives that are online.
@@ -149,7 +158,9 @@ func (j *Job) scan(drive id.Drive, fsys vfs.FS, dir string) {
 			l.err = errors.Join(l.err, v.err)
 		} else if f.Cluster == j.cfg.View().Cluster {
 			kept := f.Path != backup.Path(dir, f.Header)
-			l.copies = append(l.copies, Copy{Drive: drive, Group: f.Group, Time: f.Time, Index: f.Index, Term: f.Term, Size: f.Size, Kept: kept})
+			c := Copy{Drive: drive, Group: f.Group, Time: f.Time, Index: f.Index, Term: f.Term, Size: f.Size, Kept: kept}
+			c.setLineage(f.Config)
+			l.copies = append(l.copies, c)
 		}
 	}
 	j.localDrive(drive).listing.Store(l)
@@ -164,6 +175,9 @@ func (j *Job) Report() *Report {
 	}
 	j.mu.Unlock()
 	for _, drive := range j.onlineDrives() {
+		if r.HasKept = r.HasKept || len(j.cfg.Kept(drive)) > 0; j.isQuarantined(drive) {
+			r.Quarantined = append(r.Quarantined, drive)
+		}
 		d := j.localDrive(drive)
 		if l := d.listing.Load(); l != nil && !d.isHung() {
 			if r.Copies = append(r.Copies, l.copies...); l.err != nil {

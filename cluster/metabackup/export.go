@@ -30,7 +30,7 @@ const (
 )
 
 var (
-	errNoDrive = errors.New("no data drive is online and has room for the backup plus twice its reserve; free some space or add a drive")
+	errNoDrive = errors.New("no data drive is online, has no quarantined metadata and has room for the backup plus twice its reserve; free some space or add a drive")
 	errStalled = errors.New("reading the metadata has stalled; check the drive of the group's leader")
 )
 

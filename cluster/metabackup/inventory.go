@@ -9,6 +9,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 )
 
 const (
@@ -30,6 +31,10 @@ type Report struct {
 	Unreadable []string `json:"unreadable,omitempty"`
 	// Listed holds the drives whose backups are in Copies. Releases before 0.6.0 omit it.
 	Listed []id.Drive `json:"listed,omitempty"`
+	// HasKept is set if a drive has a replica of another history. Quarantined lists the drives whose
+	// backups may belong to such a history, and are neither counted nor changed.
+	HasKept     bool       `json:"has_kept,omitempty"`
+	Quarantined []id.Drive `json:"quarantined,omitempty"`
 	// Rows is the only field of a response to opRead.
 	Rows *keyUseRows `json:"rows,omitempty"`
 }
@@ -44,6 +49,10 @@ type Copy struct {
 	Size  int64     `json:"bytes"`
 	// Kept is set if only an operator may delete the file; see planRetention.
 	Kept bool `json:"kept,omitempty"`
+	// History holds the last terms of the backup's lineage, and Recovered is the time of its last recovery.
+	// The backups of release 0.5.0 have neither.
+	History   *history.History `json:"history,omitempty"`
+	Recovered time.Time        `json:"recovered,omitzero"`
 }
 
 // Progress describes a backup that is being written.
@@ -97,7 +106,9 @@ func newInventory(view *cluster.View, reports map[id.Node]*Report, now time.Time
 			continue
 		}
 		for _, c := range r.Copies {
-			inv.add(c)
+			if !slices.Contains(r.Quarantined, c.Drive) {
+				inv.add(c)
+			}
 		}
 		for group, f := range r.Failures {
 			if f.Time.After(inv.failures[group].Time) && f.Time.Sub(now) <= maxClockSkew {
@@ -175,7 +186,7 @@ func (inv *inventory) chooseDrives(group uint32, excluded []id.Drive) []id.Drive
 		r := inv.reports[d.Node]
 		// The drive enforces this limit. Checking it here avoids attempts that are bound to fail.
 		fits := d.Status.AvailableBytes()-inv.newest(group).Size >= d.Status.ReserveBytes
-		usable[d.ID] = r != nil && !r.Off && fits && !slices.Contains(excluded, d.ID)
+		usable[d.ID] = r != nil && !r.Off && fits && !slices.Contains(r.Quarantined, d.ID) && !slices.Contains(excluded, d.ID)
 	}
 	candidates := slices.DeleteFunc(slices.Clone(inv.candidates), func(c placement.Candidate) bool { return !usable[c.ID] })
 	return placement.Replicas(candidates, group, maxCopies)

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
 	"holdfast/meta/backup"
+	"holdfast/meta/raftgroup"
 )
 
 const (
@@ -50,6 +51,8 @@ type Config struct {
 	View   func() *cluster.View
 	// Drive returns a local drive that is in service.
 	Drive func(id.Drive) (Drive, bool)
+	// Kept, if set, returns the replicas of other histories on a local drive.
+	Kept func(id.Drive) []raftgroup.KeptReplica
 	// Dial returns a connection to another node. It is never called on a standalone server.
 	Dial func(address string) grpc.ClientConnInterface
 	// Off stops this node from writing, storing and deleting backups. It still reports its files.
@@ -75,6 +78,9 @@ type Job struct {
 func New(cfg Config) (*Job, error) {
 	if err := kind.Require("metabackup", cfg, "Groups", "View", "Drive", "Dial", "Now", "Logger"); err != nil {
 		return nil, err
+	}
+	if cfg.Kept == nil {
+		cfg.Kept = func(id.Drive) []raftgroup.KeptReplica { return nil }
 	}
 	return &Job{
 		cfg: cfg, started: cfg.Now(), wake: make(chan struct{}, 1),

@@ -83,8 +83,13 @@ func (inv *inventory) checkIdle() error {
 }
 
 // checkComplete returns an error unless all nodes with drives have responded, and have listed the
-// backups on their data drives.
+// backups on their data drives. It also fails while a kept replica exists, which a recovery can use too.
 func (inv *inventory) checkComplete() error {
+	for _, r := range inv.reports {
+		if r != nil && r.HasKept {
+			return kind.New(kind.Unavailable, "a drive keeps metadata of another history, which may need the key until it is erased")
+		}
+	}
 	for i, d := range slices.Concat(inv.candidates, inv.view.MetadataCandidates()) {
 		if r := inv.reports[d.Node]; r == nil || i < len(inv.candidates) && !slices.Contains(r.Listed, d.ID) {
 			return kind.New(kind.Unavailable, "a drive is offline or unreadable, or a node is offline or has not been upgraded")
@@ -94,8 +99,8 @@ func (inv *inventory) checkComplete() error {
 }
 
 // recoverySources returns the copies of each group's newest backup, sorted by group and time. If a
-// wrong clock or a reset of the group gave another backup a higher log position, it includes that
-// backup too, because revive prefers it.
+// wrong clock or a reset of the group gave another backup a higher log position or a later recovery,
+// it includes that backup too, because revive prefers it.
 func (inv *inventory) recoverySources() (sources [][]Copy) {
 	byGroup := map[uint32][]Copy{}
 	for _, r := range inv.reports {
@@ -107,10 +112,12 @@ func (inv *inventory) recoverySources() (sources [][]Copy) {
 	}
 	for _, group := range slices.Sorted(maps.Keys(byGroup)) {
 		all := byGroup[group]
-		furthest := slices.MaxFunc(all, func(a, b Copy) int {
+		byPosition := func(a, b Copy) int {
 			return cmp.Or(cmp.Compare(a.Term, b.Term), cmp.Compare(a.Index, b.Index), a.Time.Compare(b.Time))
-		})
-		times := []time.Time{furthest.Time, cmp.Or(inv.newest(group).Time, furthest.Time)}
+		}
+		furthest := slices.MaxFunc(all, byPosition)
+		prevailing := slices.MaxFunc(all, func(a, b Copy) int { return cmp.Or(a.Recovered.Compare(b.Recovered), byPosition(a, b)) })
+		times := []time.Time{prevailing.Time, furthest.Time, cmp.Or(inv.newest(group).Time, furthest.Time)}
 		slices.SortFunc(times, time.Time.Compare)
 		for _, t := range slices.CompactFunc(times, time.Time.Equal) {
 			sources = append(sources, slices.DeleteFunc(slices.Clone(all), func(c Copy) bool { return !c.Time.Equal(t) }))

@@ -17,8 +17,9 @@ import (
 // clusterState is the snapshot of the cluster on which an operation is based.
 type clusterState struct {
 	*shardmove.DriveSet
-	groups []raftgroup.GroupStatus
-	advice map[id.Drive]string // operator advice for drives that failed to open
+	groups        []raftgroup.GroupStatus
+	replicaDrives []raftgroup.DriveStatus // set only by cachedState
+	advice        map[id.Drive]string     // operator advice for drives that failed to open
 	// usage holds the amount of data stored with each scheme. It is empty unless the operation has
 	// queried it.
 	usage shardmove.SchemeUsage
@@ -43,7 +44,8 @@ func (o *Operator) latestState(ctx context.Context) (*clusterState, error) {
 
 // cachedState returns the cluster state from this node's View, which may be slightly stale.
 func (o *Operator) cachedState(ctx context.Context) *clusterState {
-	return &clusterState{DriveSet: shardmove.NewDriveSet(withStandaloneNode(o.cfg.Layout.View())), groups: o.cfg.Groups.Status(ctx).Groups}
+	view, status := withStandaloneNode(o.cfg.Layout.View()), o.cfg.Groups.Status(ctx)
+	return &clusterState{DriveSet: shardmove.NewDriveSet(view), groups: status.Groups, replicaDrives: status.Drives}
 }
 
 // withStandaloneNode returns a view in which every drive that has no node is assigned to the only

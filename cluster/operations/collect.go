@@ -27,6 +27,8 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	go func() { usage <- o.querySchemeUsage(ctx, v.Level) }()
 	checked, leaderless := make(chan health.List, 1), p.metadataTolerance(driveDomain) < 0
 	go func() { checked <- o.runCheck(ctx, leaderless) }()
+	recovered := make(chan recoveryCheck, 1)
+	go func() { recovered <- o.checkRecoveries(ctx, p) }()
 	reports := o.collectReports(ctx, p)
 	p.usage = <-usage
 	unused := p.applyNodeConditions(reports)
@@ -56,7 +58,9 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Repair.FullRedundancy = s.Redundancy.Full
 	data := o.findDataProblems(p, reports, &s)
 	s.dataProblems = data.Linked().Texts(func(health.Problem) bool { return true })
-	s.setProblems(slices.Concat(data, unused, o.findOtherProblems(p, reports, &s), <-checked))
+	recoveries := <-recovered
+	s.RecoveryCode = recoveries.code
+	s.setProblems(slices.Concat(data, recoveries.problems, unused, o.findOtherProblems(p, reports, &s), <-checked))
 	s.reportUnreadableData(p.data) // last, because such data has its own problems and must not be blamed on missing drives
 	return s
 }
@@ -82,6 +86,7 @@ func (o *Operator) findOtherProblems(cs *clusterState, reports []nodeReport, s *
 	cs.addSpaceProblem(&l, s.Capacity)
 	cs.addRebuildProblem(&l)
 	cs.addBacklogProblems(&l)
+	cs.addKeptProblems(&l)
 	for i := range cs.View.Drives {
 		cs.addDriveWarnings(&l, &cs.View.Drives[i])
 	}

@@ -68,6 +68,8 @@ type Config struct {
 	// AddDrive opens a local directory as a drive, formats it if it is empty, and registers it.
 	// AddDrive is nil on a front node.
 	AddDrive func(ctx context.Context, path string) (id.Drive, error)
+	// EraseKept erases the kept replicas on any drive; see replica.Host.EraseKept.
+	EraseKept func(ctx context.Context, drive id.Drive, notAfter time.Time) error
 	// Locate describes the file system that contains a local directory. It is nil on a front node.
 	Locate func(path string) (Location, error)
 	// Dial returns a connection to another node (see rpc.Pool.Conn). It is nil in single-process

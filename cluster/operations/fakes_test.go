@@ -40,6 +40,7 @@ type fakeCluster struct {
 	shards        int64
 	disk          uint64 // file system ID shared by a node's drives, or 0 if they do not share one
 	status        []raftgroup.GroupStatus
+	replicaDrives []raftgroup.DriveStatus
 	peers         map[id.Node]string
 	notifications int
 	editView      func(*cluster.View) // if set, changes every View
@@ -156,7 +157,7 @@ func (c *fakeCluster) Status(context.Context) raftgroup.Status {
 	for i := range all {
 		all[i].Members = slices.Clone(all[i].Members)
 	}
-	return raftgroup.Status{Groups: all}
+	return raftgroup.Status{Groups: all, Drives: c.replicaDrives}
 }
 
 // NotifyLayoutChanged implements Layout.

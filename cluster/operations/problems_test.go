@@ -22,6 +22,7 @@ import (
 	"holdfast/internal/release"
 	"holdfast/internal/telemetry"
 	"holdfast/internal/testsupport/healthtest"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
@@ -101,6 +102,10 @@ func faultsByCode() map[health.Code]fault {
 		health.MetadataCopiesMissing: func(v *rpcCluster) {
 			onDrives(1, func(d *cluster.DriveView) { d.Metadata = true })(v)
 			v.status[1].Members = []raftgroup.MemberStatus{{RaftID: 1, Drive: driveID(0, 0), Voter: true, Active: true}}
+		},
+		health.MetadataRecovered: func(v *rpcCluster) { v.status[1].Recoveries = []history.Recovery{{ID: "a"}} },
+		health.MetadataQuarantined: func(v *rpcCluster) {
+			v.replicaDrives = []raftgroup.DriveStatus{{Drive: driveID(1, 1), Kept: []raftgroup.KeptReplica{{Quarantined: true}}}}
 		},
 		health.MetadataBacklog: func(v *rpcCluster) {
 			standby := driveID(1, 1)

@@ -32,6 +32,8 @@ type Status struct {
 	Metadata *MetadataStatus `json:"metadata,omitempty"`
 	// Backup describes the metadata backups.
 	Backup *metabackup.Status `json:"metadata_backup,omitempty"`
+	// RecoveryCode is set while a recovery is pending. It is the argument of AcknowledgeRecoveries.
+	RecoveryCode string `json:"recovery_code,omitempty"`
 	// Jobs describes the background jobs, each combined over all nodes.
 	Jobs []jobs.Status `json:"jobs"`
 	// Problems lists all problems, with causes before their symptoms. Placement, Notes and Trouble

@@ -123,7 +123,7 @@ func (p *pass) checkSteps() error {
 // startPage starts the next step for each data ID of a page. The steps run with their own context.
 func (p *pass) startPage(ctx, steps context.Context, page []fanout.Ref) error {
 	r := p.r
-	lastRollback := sync.OnceValues(func() (time.Time, error) { return cluster.LastRollback(ctx, r.cfg.Metadata) })
+	recoveries := sync.OnceValues(func() (cluster.Recoveries, error) { return cluster.SyncRecoveries(ctx, r.cfg.Metadata, nil) })
 	wanted := func(step *planner.Step) bool {
 		return isWork(step) && (step.Urgent || !p.urgentOnly) && !r.waitsForStandbys(p.group, step)
 	}
@@ -139,7 +139,7 @@ func (p *pass) startPage(ctx, steps context.Context, page []fanout.Ref) error {
 		case release == nil:
 		case step.Action == planner.Move:
 			err = p.start(ctx, transferWindow/maxConcurrentMoves, release, func() { p.moveData(steps, ref, step, release) })
-		case p.awaitsRelink(ctx, ref, lastRollback):
+		case p.awaitsRelink(ctx, ref, recoveries):
 			release(false)
 		default:
 			p.batch, p.batchBytes = append(p.batch, r.newReencoding(ref, step.To, release)), p.batchBytes+ref.Layout.Length
@@ -156,8 +156,8 @@ func (p *pass) startPage(ctx, steps context.Context, page []fanout.Ref) error {
 
 // awaitsRelink reports whether data may have been re-encoded before a rollback of the metadata. Repair
 // adopts those shards, which is slow once a later generation has been reserved.
-func (p *pass) awaitsRelink(ctx context.Context, ref fanout.Ref, lastRollback func() (time.Time, error)) bool {
-	if at, _ := lastRollback(); at.IsZero() {
+func (p *pass) awaitsRelink(ctx context.Context, ref fanout.Ref, recoveries func() (cluster.Recoveries, error)) bool {
+	if all, _ := recoveries(); len(all) == 0 {
 		return false
 	}
 	_, err := p.r.coordinator().Stat(ctx, ref.Drives[0], ref.Layout.Shard(ref.Data, 0))

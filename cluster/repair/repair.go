@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
+	"holdfast/cluster"
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/planner"
 	"holdfast/cluster/shardmove"
@@ -72,6 +73,10 @@ type Config struct {
 	// ReclaimAfter is the minimum time that the shards of a deleted version are kept. Readers that
 	// looked up the version before its deletion may still need them. The default is 1 minute.
 	ReclaimAfter time.Duration
+	// Guard pauses the sweep after a recovery. By default, only stored recoveries count.
+	Guard *cluster.DeletionGuard
+	// IsQuarantined, if set, reports whether a local drive must keep all of its shards.
+	IsQuarantined func(id.Drive) bool
 	// StandbyLag returns how far a group's standbys lag behind; see replica.Host.StandbyLag. If it
 	// is not nil, the lag is added to ReclaimAfter.
 	StandbyLag func(group uint32) time.Duration
@@ -108,6 +113,7 @@ type Config struct {
 }
 
 func (c *Config) validate() error {
+	c.Guard = cmp.Or(c.Guard, &cluster.DeletionGuard{Metadata: c.Metadata})
 	if err := kind.Require("repair", c, "Metadata", "Shards", "Drives", "Layout", "Groups"); err != nil {
 		return err
 	}

@@ -16,13 +16,14 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// After the metadata has been rolled back to a stored copy, a data record can reference shards that
+// After the metadata has been recovered from an older copy, a data record can reference shards that
 // have since been moved or re-encoded. A scrub finds such records, and the worker relinks them to
 // the shards that exist.
 
 const (
-	// rollbackPollInterval is how often a running node checks for a rollback.
-	rollbackPollInterval = time.Minute
+	// localPollInterval is how often a node checks its own replicas for a recovery, and
+	// rollbackPollInterval is how often it checks the recoveries that other nodes have stored.
+	localPollInterval, rollbackPollInterval = 2 * time.Second, time.Minute
 	// maxLostGenerations is the number of generations after the last reserved one that are searched.
 	// Each attempt to re-encode the data uses one. maxSearchedGenerations limits the whole search.
 	maxLostGenerations, maxSearchedGenerations = 8, 64
@@ -31,28 +32,26 @@ const (
 )
 
 func (r *Repairer) rollbackLoop(ctx context.Context) {
-	for failures := 0; ; {
-		pause := wait.NextTick(rollbackPollInterval)
-		if failures++; r.scrubAfterRollback(ctx) == nil {
-			failures = 0
-		} else {
-			pause = wait.Backoff(failures, pollInterval, rollbackPollInterval)
-		}
-		if !wait.SleepOrWake(ctx, pause, nil) {
-			return
+	var handled string
+	var handledAt time.Time
+	for ok := true; ok; ok = wait.Sleep(ctx, wait.NextTick(localPollInterval)) == nil {
+		local := cluster.FindRecoveries(r.cfg.Groups.Status(ctx))
+		if (local.Code() != handled || time.Since(handledAt) >= rollbackPollInterval) && r.scrubAfterRecovery(ctx, local) == nil {
+			handled, handledAt = local.Code(), time.Now()
 		}
 	}
 }
 
-// scrubAfterRollback starts one scrub on this node after each rollback, once all groups respond.
-func (r *Repairer) scrubAfterRollback(ctx context.Context) error {
-	at, err := cluster.LastRollback(ctx, r.cfg.Metadata)
-	if err != nil || at.IsZero() {
+// scrubAfterRecovery stores the recoveries that this node has found. After each recovery in the
+// cluster, it starts one scrub on this node, once all groups respond.
+func (r *Repairer) scrubAfterRecovery(ctx context.Context, local cluster.Recoveries) error {
+	all, err := cluster.SyncRecoveries(ctx, r.cfg.Metadata, local)
+	if err != nil || len(all) == 0 {
 		return err
 	}
 	r.rolledBack.Store(true)
-	position := newPosition[time.Time](r.cfg.Metadata, "rollback-"+r.scrubber.positionName())
-	if handled, err := position.Load(ctx); err != nil || handled.Equal(at) {
+	position := newPosition[string](r.cfg.Metadata, "rollback-"+r.scrubber.positionName())
+	if handled, err := position.Load(ctx); err != nil || handled == all.Code() {
 		return err
 	}
 	for g := range r.cfg.Metadata.Groups() {
@@ -60,10 +59,9 @@ func (r *Repairer) scrubAfterRollback(ctx context.Context) error {
 			return err
 		}
 	}
-	r.cfg.Logger.Warn("the metadata was rolled back; starting a scrub, and pausing lifecycle rules and the deletion of orphan shards",
-		"until", at.Add(cluster.RollbackGracePeriod))
+	r.cfg.Logger.Warn("starting a scrub after a recovery of the metadata; see `holdfast admin status`")
 	r.Scrub(false)
-	position.Save(ctx, at)
+	position.Save(ctx, all.Code())
 	return nil
 }
 

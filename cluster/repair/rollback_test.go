@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -35,9 +36,9 @@ func TestStaleRecordsAreRelinkedAfterRollback(t *testing.T) {
 				w := newTestEnv(t, 6)
 				ref := w.allRefs()[0]
 				makeStale(w, ref)
-				w.reapAndSweep() // must keep the last copy, even outside the grace period
-				must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now(), 0))
-				must(t, w.repair.scrubAfterRollback(t.Context()))
+				w.reapAndSweep() // must keep the last copy, even without a pending recovery
+				must(t, cluster.RecordUnannouncedRollback(t.Context(), w.meta, "test", w.repair.cfg.Now()))
+				must(t, w.repair.scrubAfterRecovery(t.Context(), nil))
 				w.repair.sweep(t.Context(), nil) // reports the record
 				w.repair.runIteration(t.Context())
 				w.readAll()
@@ -51,11 +52,12 @@ func TestSweepKeepsOrphansAfterRollback(t *testing.T) {
 	w := newTestEnv(t, 6)
 	w.writeGeneration(w.allRefs()[0])
 	want := w.countShards()
-	must(t, cluster.RecordRollback(t.Context(), w.meta, w.repair.cfg.Now(), 0))
+	must(t, cluster.RecordUnannouncedRollback(t.Context(), w.meta, "test", w.repair.cfg.Now()))
 	if w.reapAndSweep(); w.countShards() != want {
-		t.Errorf("%d shards exist during the grace period, want %d", w.countShards(), want)
+		t.Errorf("%d shards exist before the acknowledgment, want %d", w.countShards(), want)
 	}
-	w.clock.advance(cluster.RollbackGracePeriod)
+	all, err := cluster.SyncRecoveries(t.Context(), w.meta, nil)
+	must(t, errors.Join(err, all.Acknowledge(t.Context(), w.meta)))
 	w.reapAndSweep()
 	w.checkShardsMatchRecords()
 }

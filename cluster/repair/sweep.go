@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"holdfast/cluster"
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
@@ -102,6 +101,10 @@ func (r sweeper) sweep(ctx context.Context, prevSuspects map[suspectedOrphan]str
 	return found, failure
 }
 
+func (r sweeper) isQuarantined(d id.Drive) bool {
+	return r.cfg.IsQuarantined != nil && r.cfg.IsQuarantined(d)
+}
+
 func (r sweeper) scaled(limit int) int { return limit * int(r.driveSet().Scale()) }
 
 // throttle is called after a query for numShards shards. It sleeps long enough to keep the
@@ -118,7 +121,7 @@ func (r sweeper) throttle(ctx context.Context, numShards int) error {
 // shards to the suspects set. It stops when the set is full or the time budget is used up.
 func (r sweeper) sweepDrive(ctx context.Context, d id.Drive, budget time.Duration, suspects map[suspectedOrphan]struct{}) error {
 	drive, ok := r.cfg.Drives.Drive(d)
-	if !ok || drive.Status().Out {
+	if !ok || drive.Status().Out || r.isQuarantined(d) {
 		return nil
 	}
 	position := newPosition[sweepPosition](r.cfg.Metadata, "sweep-"+d.String())
@@ -185,11 +188,11 @@ func (r sweeper) deleteOrphans(ctx context.Context, d id.Drive, group uint32, su
 	if err == nil {
 		orphans, err = r.existingShards(ctx, d, orphans)
 	}
-	if err != nil || len(orphans) == 0 {
+	if err != nil || len(orphans) == 0 || r.isQuarantined(d) {
 		return err
 	}
-	// The shards may belong to objects that a rollback lost, and that can still be rescued.
-	if keep, err := cluster.InRollbackGracePeriod(ctx, r.cfg.Metadata, r.cfg.Now()); keep || err != nil {
+	// The shards may belong to objects that a recovery lost, and that can still be rescued.
+	if keep, err := r.cfg.Guard.IsPaused(ctx, group); keep || err != nil {
 		return err
 	}
 	// A write that timed out may still be in the Raft logs on hung disks, and could commit when the
@@ -204,6 +207,9 @@ func (r sweeper) deleteOrphans(ctx context.Context, d id.Drive, group uint32, su
 	}
 	queriedAt := r.cfg.Now()
 	if orphans, err = r.unreferencedShards(ctx, d, group, orphans); err != nil || len(orphans) == 0 {
+		return err
+	}
+	if keep, err := r.cfg.Guard.IsPaused(ctx, group); keep || err != nil { // the calls above can outlast a recovery
 		return err
 	}
 	if err := r.coordinator().Delete(ctx, group, queriedAt, map[id.Drive][]node.Shard{d: orphans}); err != nil {

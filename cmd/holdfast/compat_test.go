@@ -175,6 +175,8 @@ GET lost?bucket=history&after=
 POST lost/give-up?bucket=history&cluster={cluster}
 GET metadata
 POST metadata/backup
+POST metadata/acknowledge?code=none
+POST metadata/erase?drive={drive}&code=none
 !GET ldap/check?user=ann
 !POST metadata/revive?code=wrong
 !POST drives/lose?drive={drive}&cluster={cluster}

@@ -178,8 +178,9 @@ func (t *Targets) refresh(ctx context.Context, maxAge time.Duration) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.refreshed = now
-	// the collection is unchanged, or a concurrent refresh loaded a newer revision
-	if latest == revision && latest != 0 || latest < t.revision {
+	// the collection is unchanged, or a concurrent refresh loaded a newer revision; otherwise a lower
+	// revision means that the system group was recovered
+	if latest == revision && latest != 0 || latest < t.revision && t.revision != revision {
 		return nil
 	}
 	t.revision = latest

@@ -42,6 +42,8 @@ const (
 	QuorumLost            Code = "quorum-lost"
 	GroupLeaderless       Code = "group-leaderless"
 	GroupDegraded         Code = "group-degraded"
+	MetadataRecovered     Code = "metadata-recovered"
+	MetadataQuarantined   Code = "metadata-quarantined"
 	MetadataCorrupt       Code = "metadata-corrupt"
 	MetadataCopiesMissing Code = "metadata-copies-missing"
 	MetadataBacklog       Code = "metadata-backlog"

@@ -98,6 +98,8 @@ type Config struct {
 	// OnReopenNeeded, if set, is called on a background goroutine when the drive goes offline, or
 	// when its database or Raft log appears to be damaged. It may be called more than once.
 	OnReopenNeeded func(id.Drive, error)
+	// KeepShards, if set, reports whether the drive must reject all deletions of shards.
+	KeepShards func(id.Drive) bool
 	// CheckDispensable returns nil if it can prove that no metadata is lost by setting aside a
 	// damaged database or Raft log. By default, nothing is ever set aside.
 	CheckDispensable func(context.Context, Damage) error

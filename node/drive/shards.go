@@ -308,6 +308,9 @@ const maxDeletions = 1024
 
 // Delete implements node.Drive.
 func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
+	if d.cfg.KeepShards != nil && d.cfg.KeepShards(d.ID()) {
+		return kind.New(kind.Conflict, "drive: %s keeps its shards until its quarantined metadata is erased", d.cfg.Path)
+	}
 	if err := d.beginOp(); err != nil {
 		return err
 	}
