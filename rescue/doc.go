@@ -5,14 +5,18 @@
 // # Steps
 //
 //  1. Package disk opens the drives read-only.
-//  2. For each metadata group, the latest state is selected from the replicas, the directories that
-//     were set aside and the backups (sources.go). Package history reconstructs its versions.
+//  2. The copies of each metadata group (replicas, directories that were set aside, and backups) are
+//     grouped by history (branches.go). The latest state of each history is selected (sources.go),
+//     and package history reconstructs its versions.
 //  3. Each version is read from its shards and verified: blocks by checksum, encrypted parts by
 //     authentication tag, and unencrypted parts by MD5 (reader.go).
 //  4. The version is written to a Target, which is a directory (folder.go) or another S3 store
 //     (store.go).
 //  5. The version list records the outcome for every version. Later runs skip the versions that
 //     were already recovered (list.go), using indexes in temporary files (diskmap.go).
+//
+// Steps 3 to 5 are repeated for each history other than the current one, with a separate target and
+// list, and only for the versions that the current history lacks (histories.go).
 //
 // # Version states
 //

@@ -71,15 +71,16 @@ const nullVersion = "null"
 
 // version is an object version to be rescued.
 type version struct {
-	bucketID      id.Bucket
-	bucket        *metapb.Bucket // a placeholder if the bucket's metadata is lost
-	key           string
-	manifest      *metapb.Manifest
-	group         *history.Group // the state in which the version was found
-	newest        bool
-	newerVersions int               // number of newer versions of the key
-	customerKey   *seal.CustomerKey // the SSE-C key that unwrapped objectKey
-	objectKey     *seal.ObjectKey
+	bucketID       id.Bucket
+	bucket         *metapb.Bucket // a placeholder if the bucket's metadata is lost
+	originalBucket string         // the name of the bucket in the cluster, if it differs
+	key            string
+	manifest       *metapb.Manifest
+	group          *history.Group // the state in which the version was found
+	newest         bool
+	newerVersions  int               // number of newer versions of the key
+	customerKey    *seal.CustomerKey // the SSE-C key that unwrapped objectKey
+	objectKey      *seal.ObjectKey
 }
 
 func (v *version) id() string {

@@ -67,6 +67,17 @@ func NewFolder(dir string) (*Folder, error) {
 	return f, nil
 }
 
+// openHistory implements historyTarget. The directory of a history has the same layout as its parent.
+func (f *Folder) openHistory(name string, cfg *Config) (string, func() error, error) {
+	dir := filepath.Join(f.root.Name(), AuxDirName, historiesDirName, name)
+	other, err := NewFolder(dir)
+	if err != nil {
+		return "", nil, err
+	}
+	cfg.Target, cfg.Has, cfg.List = other, other.Has, filepath.Join(dir, AuxDirName)
+	return dir, other.Close, nil
+}
+
 func (f *Folder) tempDir() string { return path.Join(AuxDirName, "unfinished") }
 
 // Close removes temporary files and unlocks the directory.
@@ -104,6 +115,9 @@ func (f *Folder) Put(ctx context.Context, item *Item) error {
 		if err = f.publish(name, to); err == nil {
 			item.File = to
 			f.removeSealedCopy(item)
+			if moved := noncurrentPath(item.Entry); to == plainPath(item.Entry) && f.haveSameContent(moved, to) {
+				return f.root.Remove(moved) // it would mark the version as noncurrent; see reconcilePath
+			}
 			return nil
 		}
 	}

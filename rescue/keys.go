@@ -1,6 +1,7 @@
 package rescue
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -32,6 +33,7 @@ type keyUnwrapper struct {
 	envelopes *kms.Envelopes   // nil if the root key is unavailable
 	binding   *seal.BindingKey // nil if the root key is unavailable
 	hasVault  bool
+	next      *keyUnwrapper // has the master keys of another history; may be nil
 }
 
 // RootKey reads the root key from the drives at the given paths and decrypts it with the cluster
@@ -154,7 +156,7 @@ func (k *keyUnwrapper) unwrapKey(ctx context.Context, v *version) error {
 	}
 	binding := v.binding()
 	if env.Method != 0 {
-		return k.unwrapManagedKey(ctx, v, kms.ObjectLocation{Binding: binding, BucketName: v.bucket.Name})
+		return k.unwrapManagedKey(ctx, v, kms.ObjectLocation{Binding: binding, BucketName: cmp.Or(v.originalBucket, v.bucket.Name)})
 	}
 	// SSE-C objects must be recoverable without the cluster secret. Without the secret, the bucket
 	// of a replicated version cannot be authenticated, but its object key and version ID still are.
@@ -189,7 +191,7 @@ func (k *keyUnwrapper) unwrapManagedKey(ctx context.Context, v *version, locatio
 		return err
 	}
 	v.objectKey, err = k.envelopes.Unwrap(ctx, toManagedEnvelope(env, pairs), location)
-	if err != nil {
+	if err != nil && (k.next == nil || k.next.unwrapManagedKey(ctx, v, location) != nil) {
 		return fmt.Errorf("master key %q: %w", env.KmsKeyId, err)
 	}
 	return nil

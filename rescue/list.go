@@ -37,6 +37,7 @@ type versionList struct {
 	lock           *os.File
 	space          *scratchSpace // holds the maps below; check its error before acting on a result
 	toWithdraw     entryQueue    // deleted versions that an earlier run saved
+	resumed        bool          // an earlier run saved at least one version
 
 	mu sync.Mutex
 	// recovered maps each recovered version to the number of newer versions of its key, as recorded
@@ -95,6 +96,7 @@ func openList(dir string, ident listIdentity, target Target, existsInTarget func
 			return false
 		}
 		l.indexEntry(e)
+		l.resumed = true
 		return true
 	})
 	if err != nil {

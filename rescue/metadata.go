@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"io"
+	"maps"
 	"slices"
 
 	"github.com/zeebo/xxh3"
+	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
 	"holdfast/meta"
@@ -26,13 +28,22 @@ type group struct {
 	states []*history.Group // one for each source
 }
 
-// metadata holds the cluster metadata that was recovered from the drives.
+// metadata holds one history of the cluster metadata.
 type metadata struct {
 	system        *history.System
 	systemSources sourceSet
 	buckets       map[id.Bucket]*metapb.Bucket
 	groups        []*group      // includes the lost groups, which have no sources
 	scratch       *scratchSpace // for the set of deleted versions; nil if the run writes nothing
+
+	// systems lists the states of the system group in all histories, starting with system. A version
+	// can depend on a bucket or a master key that the system group of its own history lacks.
+	systems       []*history.System
+	originalNames map[id.Bucket]string      // of the buckets that were renamed because their name is taken
+	settings      map[string]*metapb.Bucket // the contents of the buckets file
+
+	others  []*otherHistory // set only in the current history
+	current *metadata       // set only in other histories, which omit its versions
 }
 
 func readMetadata(drives []*disk.Drive) (*metadata, error) {
@@ -49,8 +60,8 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 			replicas[systemGroup] = append(replicas[systemGroup], r)
 		}
 	}
-	m := &metadata{buckets: map[id.Bucket]*metapb.Bucket{}, systemSources: selectSources(replicas[systemGroup])}
-	if err := m.readSystem(); err != nil {
+	m := &metadata{}
+	if err := m.readSystems(replicas[systemGroup]); err != nil {
 		return nil, err
 	}
 	last := m.system.Cluster.GetGroups()
@@ -65,29 +76,83 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 		last = max(last, number)
 	}
 	for number := uint32(1); number <= last; number++ {
-		g := &group{number: number, sourceSet: selectSources(replicas[number])}
-		g.loadStates()
-		m.groups = append(m.groups, g)
+		current, others := selectBranches(replicas[number])
+		m.addGroup(number, current)
+		for _, b := range others {
+			m.addBranch(number, &b).addGroup(number, b.sourceSet)
+		}
+	}
+	if len(m.others) > 0 { // they can use buckets that were deleted after the fork
+		for _, r := range m.systemSources.replicas {
+			if earlier, err := readSystem(new(selectSources([]*disk.Replica{r}, nil))); err == nil {
+				m.systems = append(m.systems, earlier)
+			}
+		}
+	}
+	m.nameBuckets(m.systems)
+	for _, h := range m.others {
+		h.nameBuckets(append([]*history.System{cmp.Or(h.system, m.system)}, m.systems...))
 	}
 	return m, nil
 }
 
-func (m *metadata) readSystem() (err error) {
-	if m.system, err = history.NewSystem(nil); err != nil {
+func (m *metadata) addGroup(number uint32, sources sourceSet) {
+	g := &group{number: number, sourceSet: sources}
+	g.loadStates()
+	m.groups = append(m.groups, g)
+}
+
+// readSystems reconstructs each history of the system group.
+func (m *metadata) readSystems(replicas []*disk.Replica) (err error) {
+	var others []otherBranch
+	m.systemSources, others = selectBranches(replicas)
+	if m.system, err = readSystem(&m.systemSources); err != nil {
 		return err
 	}
-	for _, from := range m.systemSources.sources {
-		state, err := history.NewSystem(from.base)
-		if err != nil {
+	m.systems = []*history.System{m.system}
+	for _, b := range others {
+		h := m.addBranch(systemGroup, &b)
+		if h.system, err = readSystem(&b.sourceSet); err != nil {
 			return err
 		}
-		m.systemSources.replay(from, func(index uint64, cmd *metapb.Command) error { state.Apply(index, cmd); return nil })
-		m.system.Fill(state)
-	}
-	for _, b := range m.system.Buckets {
-		m.buckets[id.Bucket(b.Id)] = b
+		m.systems, m.system.Cluster = append(m.systems, h.system), cmp.Or(m.system.Cluster, h.system.Cluster)
 	}
 	return nil
+}
+
+func readSystem(s *sourceSet) (*history.System, error) {
+	system, err := history.NewSystem(nil)
+	if err != nil {
+		return nil, err
+	}
+	for _, from := range s.sources {
+		state, err := history.NewSystem(from.base)
+		if err != nil {
+			return nil, err
+		}
+		s.replay(from, func(index uint64, cmd *metapb.Command) error { state.Apply(index, cmd); return nil })
+		system.Fill(state)
+	}
+	return system, nil
+}
+
+// nameBuckets gives each bucket in the given states a unique name. The first state takes precedence.
+func (m *metadata) nameBuckets(systems []*history.System) {
+	m.buckets, m.originalNames, m.settings = map[id.Bucket]*metapb.Bucket{}, map[id.Bucket]string{}, maps.Clone(systems[0].Buckets)
+	taken := map[string]bool{}
+	for _, system := range systems {
+		for name, b := range system.Buckets {
+			bucketID := id.Bucket(b.Id)
+			if m.buckets[bucketID] != nil {
+				continue
+			}
+			if taken[name] {
+				b, m.originalNames[bucketID] = proto.CloneOf(b), name
+				b.Name = suffixedBucketName(name, "-"+bucketID.String())
+			}
+			m.buckets[bucketID], taken[name] = b, true
+		}
+	}
 }
 
 // loadStates reconstructs the states of the sources that were added since the last call.
@@ -110,6 +175,9 @@ func (m *metadata) reportGroups(report *Report) {
 		if g.mayLackCommits() {
 			report.MinorityGroups = append(report.MinorityGroups, g.number)
 		}
+		if len(g.sources) > 0 && g.sources[0].log.Origin == disk.Superseded {
+			report.SupersededGroups = append(report.SupersededGroups, g.number)
+		}
 		for _, from := range g.sources {
 			if from.base.Origin == disk.Backup {
 				report.Backups = append(report.Backups, UsedBackup{Group: g.number, Taken: from.base.Taken, Path: from.base.Path})
@@ -124,10 +192,12 @@ const placeholderPrefix = "bucket-"
 // bucketByID returns the metadata of a bucket, or a placeholder with a generated name if the
 // metadata is lost.
 func (m *metadata) bucketByID(bucketID id.Bucket) *metapb.Bucket {
-	if m.buckets[bucketID] == nil {
-		m.buckets[bucketID] = &metapb.Bucket{Name: placeholderPrefix + bucketID.String(), Id: bucketID[:], Versioning: metapb.Versioning_ENABLED}
+	b := m.buckets[bucketID]
+	if b == nil {
+		return &metapb.Bucket{Name: placeholderPrefix + bucketID.String(), Id: bucketID[:], Versioning: metapb.Versioning_ENABLED}
 	}
-	return m.buckets[bucketID]
+	m.settings[b.Name] = b // it may come from another history
+	return b
 }
 
 // forEachKey calls visit with the versions of each key, newest first. If includeDeleted is set, it
@@ -136,6 +206,15 @@ func (m *metadata) forEachKey(includeDeleted bool, visit func(versions []*versio
 	for _, g := range m.groups {
 		if len(g.states) == 0 {
 			continue
+		}
+		visit := func(versions []*version, deleted bool) error {
+			if m.current != nil {
+				versions = m.current.groups[g.number-1].withoutShared(versions)
+			}
+			if len(versions) == 0 {
+				return nil
+			}
+			return visit(versions, deleted)
 		}
 		if g.isMerged() {
 			if err := m.visitMerged(g, visit); err != nil {
@@ -261,6 +340,7 @@ func (m *metadata) newVersions(from *history.Group, bucket id.Bucket, key string
 	list := make([]*version, len(manifests))
 	for i, manifest := range manifests {
 		list[i] = &version{bucketID: bucket, bucket: m.bucketByID(bucket), key: key, manifest: manifest, group: from, newest: i == 0, newerVersions: i}
+		list[i].originalBucket = m.originalNames[bucket]
 	}
 	return list
 }

@@ -56,21 +56,21 @@ func customerKey(t *testing.T) *seal.CustomerKey {
 	return k
 }
 
+// runInFolder runs a rescue into dir.
+func runInFolder(t *testing.T, cfg Config, dir string) *Report {
+	t.Helper()
+	f, err := NewFolder(dir)
+	check(t, err)
+	cfg.Target, cfg.Has, cfg.List = f, f.Has, filepath.Join(dir, AuxDirName)
+	report, err := Run(t.Context(), cfg)
+	requireNoError(t, err, f.Close())
+	return report
+}
+
 // rescueToDir runs a rescue into dir and returns the report and the list entries.
 func rescueToDir(t *testing.T, cfg Config, dir string) (*Report, map[string]Entry) {
 	t.Helper()
-	f, err := NewFolder(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
-	cfg.Target, cfg.Has, cfg.List = f, f.Has, filepath.Join(dir, AuxDirName)
-	report, err := Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Close(); err != nil {
-		t.Fatal(err)
-	}
+	report := runInFolder(t, cfg, dir)
 	list, err := os.Open(filepath.Join(dir, AuxDirName, ListFileName))
 	if err != nil {
 		t.Fatal(err)
@@ -158,17 +158,18 @@ func TestReleasedDrivesAreRescued(t *testing.T) {
 			s, cfg := openReleasedSet(t, path)
 			before, dir := hashFiles(t, cfg.Drives), t.TempDir()
 			report, all := rescueToDir(t, cfg, dir)
-			// A rescue cannot rule out losses if it has a minority of the replicas, or a kept backup.
-			certain := s.Scenario != set.Forced && s.Scenario != set.RolledBack
 			lostDrives := len(slices.Concat(s.Abandoned...))
 			if s.Scenario == set.Standby {
 				lostDrives++
 			}
-			if certain && (!report.IsComplete() || len(report.Notes) > 0) || len(report.MissingDrives) != lostDrives {
+			if !report.IsComplete() || len(report.Notes) > 0 || len(report.MissingDrives) != lostDrives {
 				t.Errorf("rescue is incomplete: %+v", report)
 			}
 			if n := verifyRecovered(t, s, dir, all); n != len(s.Objects) || n < 30 {
 				t.Errorf("recovered %d of %d objects", n, len(s.Objects))
+			}
+			if e := all["history/deleted-after-recovery?null"]; e.State == Recovered {
+				t.Errorf("a deleted object was saved as %s", e.File)
 			}
 			after := hashFiles(t, cfg.Drives)
 			for path, sum := range before {

@@ -31,6 +31,20 @@ type UsedBackup struct {
 	Path  string    `json:"path"`
 }
 
+// History describes a history of the metadata other than the current one. It results from a recovery,
+// or from copies of drives that ran separately.
+type History struct {
+	Name string `json:"name"`
+	// Location is where its versions were saved. It is empty if the run has no target.
+	Location string `json:"location,omitempty"`
+	// Groups lists the affected metadata groups, and Drives the paths on which the history was found.
+	Groups []uint32 `json:"groups,omitempty"`
+	Drives []string `json:"drives,omitempty"`
+	// States and Problems are as in Report, and cover the versions that the current history lacks.
+	States   map[State]Count `json:"states,omitempty"`
+	Problems []Entry         `json:"problems,omitempty"`
+}
+
 // Report is the result of a run.
 type Report struct {
 	Cluster string          `json:"cluster"`
@@ -53,6 +67,11 @@ type Report struct {
 	// MinorityGroups lists the groups for which a majority of the Raft logs is missing or damaged.
 	// Their most recent changes may be missing.
 	MinorityGroups []uint32 `json:"minority_groups,omitempty"`
+	// SupersededGroups lists the MinorityGroups for which the drives hold only a history that the
+	// cluster has replaced.
+	SupersededGroups []uint32 `json:"superseded_groups,omitempty"`
+	// Histories lists the other histories. Their versions are not counted in the other fields.
+	Histories []History `json:"histories,omitempty"`
 	// Backups lists the metadata backups that were needed.
 	Backups []UsedBackup `json:"backups,omitempty"`
 	// Unnamed is the number of objects and parts whose shards were found, but whose metadata group
@@ -65,14 +84,14 @@ type Report struct {
 // maxProblems is the maximum length of Report.Problems.
 const maxProblems = 100
 
-// IsComplete reports whether every version was fully recovered.
+// IsComplete reports whether every version was fully recovered, and belongs to one history.
 func (r *Report) IsComplete() bool {
 	for _, s := range []State{Sealed, Damaged, Lost, NotImported, Refused} {
 		if r.States[s].Versions > 0 {
 			return false
 		}
 	}
-	return r.WithoutLock == 0 && len(r.LostGroups)+len(r.DamagedGroups)+len(r.MinorityGroups) == 0
+	return r.WithoutLock == 0 && len(r.LostGroups)+len(r.DamagedGroups)+len(r.MinorityGroups)+len(r.Histories) == 0
 }
 
 func (r *Report) add(e *Entry) {

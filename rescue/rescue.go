@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"sync"
 	"time"
@@ -98,6 +99,13 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if r.keys, err = newKeyUnwrapper(root, r.metadata.system.MasterKeys(), cfg.Vault, cfg.CustomerKeys); err != nil {
 		return nil, err
 	}
+	last := r.keys
+	for _, system := range r.metadata.systems[1:] {
+		if last.next, err = newKeyUnwrapper(root, system.MasterKeys(), nil, nil); err != nil {
+			return nil, err
+		}
+		last = last.next
+	}
 	err = r.rescueAll(ctx)
 	r.reportDamage(drives) // last, because any read can reveal damage
 	sortProblems(r.report.Problems)
@@ -115,8 +123,8 @@ func openDrives(paths []string) (drives []*disk.Drive, err error) {
 			if d.Cluster != other.Cluster {
 				return drives, fmt.Errorf("%s belongs to cluster %s, but %s belongs to cluster %s; rescue one cluster at a time", d.Path, d.Cluster, other.Path, other.Cluster)
 			}
-			if d.ID == other.ID {
-				return drives, fmt.Errorf("%s and %s have the same drive ID; specify each drive only once", d.Path, other.Path)
+			if isSameDir(d.Path, other.Path) {
+				return drives, fmt.Errorf("%s and %s are the same directory; specify each drive only once", d.Path, other.Path)
 			}
 		}
 	}
@@ -124,6 +132,12 @@ func openDrives(paths []string) (drives []*disk.Drive, err error) {
 		return nil, errors.New("no data directory specified")
 	}
 	return drives, nil
+}
+
+func isSameDir(a, b string) bool {
+	one, err := os.Stat(a)
+	other, errOther := os.Stat(b)
+	return err == nil && errOther == nil && os.SameFile(one, other)
 }
 
 // reportDamage adds corrupt drives, missing drives and lost groups to the report.
@@ -149,15 +163,16 @@ func (r *run) reportDamage(drives []*disk.Drive) {
 	r.report.Unnamed = int64(len(seen))
 }
 
-func (r *run) includesVersion(v *version) bool { return r.includesBucket(v.bucket.Name) }
+func (r *run) includesVersion(v *version) bool {
+	return r.includesBucket(v.bucket.Name) || r.includesBucket(v.originalBucket)
+}
 
 func (r *run) includesBucket(name string) bool {
 	return len(r.cfg.Buckets) == 0 || slices.Contains(r.cfg.Buckets, name)
 }
 
-// rescueAll makes two passes over the versions: the first counts them, and the second recovers
-// them.
-func (r *run) rescueAll(ctx context.Context) error {
+// countVersions makes the first pass over the versions, which also reveals corrupt records.
+func (r *run) countVersions(ctx context.Context) error {
 	err := r.metadata.forEachKey(false, func(versions []*version, gone bool) error {
 		for _, v := range versions {
 			if !gone && r.includesVersion(v) {
@@ -167,22 +182,25 @@ func (r *run) rescueAll(ctx context.Context) error {
 		}
 		return ctx.Err()
 	})
-	if err != nil {
-		return err
-	}
 	r.metadata.markCorruptGroups()
+	return err
+}
+
+// saveVersions recovers the versions of the run's history, which is one of all.
+func (r *run) saveVersions(ctx context.Context, all []entrySource) error {
 	if r.cfg.Target != nil {
-		if r.list, err = openList(r.cfg.List, listIdentity{r.report.Cluster, r.cfg.Store}, r.cfg.Target, r.cfg.Has); err != nil {
+		if err := r.openList(r.metadata.entries(ctx), all); err != nil {
 			return err
 		}
-		if err := saveBuckets(r.cfg.List, r.metadata.system.Buckets); err != nil {
+		if err := saveBuckets(r.cfg.List, r.metadata.settings); err != nil {
 			return errors.Join(err, r.list.close())
 		}
 		r.metadata.scratch = r.list.space
+		defer func() { r.metadata.scratch = nil }()
 	}
 	r.meter.start = time.Now()
 	defer r.startProgressReports()()
-	err = r.runWorkers(ctx)
+	err := r.runWorkers(ctx)
 	if r.list != nil {
 		if err == nil {
 			err = r.withdrawDeleted(ctx)

@@ -34,30 +34,60 @@ func IsRescueDir(dir string) bool {
 
 // Resend copies versions from dir, where an earlier run saved them, to another target. Versions
 // that were saved in encrypted form are decrypted if cfg has their key.
+// Other histories stay separate.
 func Resend(ctx context.Context, dir string, cfg Config) (*Report, error) {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
-	s := &savedDir{root: root}
-	if s.keys, err = newKeyUnwrapper(secret.Cluster{}, nil, nil, cfg.CustomerKeys); err != nil {
-		return nil, err
-	}
-	if s.buckets, err = loadBuckets(filepath.Join(dir, AuxDirName)); err != nil {
-		return nil, err
-	}
 	ident, err := readIdentity(filepath.Join(dir, AuxDirName))
 	if err != nil {
 		return nil, err
 	}
-	r := &run{cfg: cfg, report: &Report{Cluster: ident.Cluster}}
-	if r.list, err = openList(cfg.List, listIdentity{ident.Cluster, cfg.Store}, cfg.Target, cfg.Has); err != nil {
+	parent := filepath.Join(dir, AuxDirName, historiesDirName)
+	histories, err := os.ReadDir(parent)
+	if err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
-	err = r.resendAll(ctx, s, filepath.Join(dir, AuxDirName, ListFileName))
+	histories = slices.DeleteFunc(histories, func(h os.DirEntry) bool { return !IsRescueDir(filepath.Join(parent, h.Name())) })
+	all := []entrySource{listedEntries(dir)}
+	for _, h := range histories {
+		all = append(all, listedEntries(filepath.Join(parent, h.Name())))
+	}
+	r := &run{cfg: cfg, report: &Report{Cluster: ident.Cluster}}
+	if err = r.resendDir(ctx, dir, all); r.list == nil {
+		return nil, err
+	}
+	for _, h := range histories {
+		if other := (&run{cfg: cfg}); err == nil {
+			err = r.saveHistory(History{Name: h.Name()}, other, func() error { return other.resendDir(ctx, filepath.Join(parent, h.Name()), all) })
+		}
+	}
 	sortProblems(r.report.Problems)
-	return r.report, errors.Join(err, r.list.close())
+	return r.report, err
+}
+
+// listedEntries returns the entries in the version list of a saved directory.
+func listedEntries(dir string) entrySource {
+	return func(visit func(*Entry)) error {
+		return copyEntries(filepath.Join(dir, AuxDirName, ListFileName), nil, func(e *Entry) bool { visit(e); return false })
+	}
+}
+
+// resendDir sends the history that is saved in dir, which is one of all.
+func (r *run) resendDir(ctx context.Context, dir string, all []entrySource) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	s := &savedDir{root: root}
+	if s.keys, err = newKeyUnwrapper(secret.Cluster{}, nil, nil, r.cfg.CustomerKeys); err != nil {
+		return err
+	}
+	if s.buckets, err = loadBuckets(filepath.Join(dir, AuxDirName)); err != nil {
+		return err
+	}
+	if err := r.openList(listedEntries(dir), all); err != nil {
+		return err
+	}
+	return errors.Join(r.resendAll(ctx, s, filepath.Join(dir, AuxDirName, ListFileName)), r.list.close())
 }
 
 // resendAll makes two passes over the saved versions: the first counts them, and the second sends

@@ -72,19 +72,19 @@ func (s *Store) sendEnvelope(ctx context.Context, item *Item) error {
 // then has that envelope or a newer one. It reads the result back, because release 0.4.0
 // acknowledges the descriptor of an existing version without applying it.
 func (s *Store) replaceEnvelope(ctx context.Context, item *Item) (bool, error) {
-	d := item.sealed.descriptor
+	d, bucket := item.sealed.descriptor, suffixedBucketName(item.Bucket, s.suffix)
 	descriptor, err := d.Encode()
 	if err != nil {
 		return false, err
 	}
-	res, err := s.client.Do(ctx, http.MethodPut, item.Bucket, item.Key, nil, http.Header{ciphertext.Header: {descriptor}}, nil)
+	res, err := s.client.Do(ctx, http.MethodPut, bucket, item.Key, nil, http.Header{ciphertext.Header: {descriptor}}, nil)
 	if err != nil {
 		return false, err
 	}
 	if err := res.Body.Close(); err != nil || res.Header.Get(ciphertext.Header) != ciphertext.Accepted {
 		return false, err
 	}
-	res, err = s.client.Do(ctx, http.MethodHead, item.Bucket, item.Key, url.Values{"versionId": {d.Version.String()}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil)
+	res, err = s.client.Do(ctx, http.MethodHead, bucket, item.Key, url.Values{"versionId": {d.Version.String()}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil)
 	if err != nil {
 		return false, err
 	}

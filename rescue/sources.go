@@ -16,8 +16,10 @@ type source struct{ base, log *disk.Replica }
 
 // sourceSet holds the states from which a group is reconstructed.
 type sourceSet struct {
-	// replicas lists all copies of the group, with the most recent usable log first.
+	// replicas lists the copies of one history, with the most recent usable log first.
 	replicas []*disk.Replica
+	// witnesses lists the copies whose logs show what their voters have acknowledged.
+	witnesses []*disk.Replica
 	// sources starts with the latest state. Further states are added only if they may hold records
 	// that the latest state has lost, because they can also hold records that were deleted.
 	sources []source
@@ -25,9 +27,9 @@ type sourceSet struct {
 	incomplete bool
 }
 
-// selectSources chooses the sources of a group. It chooses none if the group is lost.
-func selectSources(replicas []*disk.Replica) sourceSet {
-	s := sourceSet{replicas: slices.SortedStableFunc(slices.Values(replicas), func(a, b *disk.Replica) int {
+// selectSources chooses the sources among the copies of one history. It chooses none if it is lost.
+func selectSources(replicas, witnesses []*disk.Replica) sourceSet {
+	s := sourceSet{witnesses: witnesses, replicas: slices.SortedStableFunc(slices.Values(replicas), func(a, b *disk.Replica) int {
 		return cmp.Or(compareLogPositions(b.Last, a.Last), cmp.Compare(a.Origin, b.Origin), cmp.Compare(b.Applied, a.Applied), b.Taken.Compare(a.Taken))
 	})}
 	if s.addSources(anyReplica); len(s.sources) == 0 {
@@ -38,7 +40,6 @@ func selectSources(replicas []*disk.Replica) sourceSet {
 	}
 	latest := s.sources[0].log
 	s.incomplete = slices.ContainsFunc(replicas, func(r *disk.Replica) bool { return compareLogPositions(r.LastSeen, latest.Last) > 0 })
-	s.addDivergentSources(latest)
 	if s.incomplete || s.mayLackCommits() {
 		// A damaged database may be more recent than it appears, if it has lost its applied index.
 		for _, damaged := range s.replicas {
@@ -53,25 +54,6 @@ func selectSources(replicas []*disk.Replica) sourceSet {
 func anyReplica(*disk.Replica) bool { return true }
 
 func hasEntries(r *disk.Replica) bool { _, index := r.Last(); return index > 0 }
-
-// addDivergentSources handles a group that may have been reinitialized or rolled back. Log positions
-// from before and after such an event are not comparable, so the states on both sides are needed.
-func (s *sourceSet) addDivergentSources(latest *disk.Replica) {
-	if latest.Origin != disk.Live {
-		s.addSources(func(r *disk.Replica) bool { return r.Origin == disk.Live })
-	}
-	if latest.Origin == disk.Backup {
-		newest := slices.MaxFunc(s.replicas, func(a, b *disk.Replica) int { return a.Taken.Compare(b.Taken) })
-		s.addSources(func(r *disk.Replica) bool { return r.Taken.Equal(newest.Taken) })
-	}
-	_, lastIndex := latest.Last()
-	s.addSources(func(r *disk.Replica) bool { return r.Origin != disk.Live && r.Applied > lastIndex })
-	for _, kept := range s.replicas {
-		if kept.Kept {
-			s.addSources(func(r *disk.Replica) bool { return r == kept })
-		}
-	}
-}
 
 // addSources adds the latest state that is based on one of the eligible replicas. As long as the
 // added state is damaged, it also adds the next one.
@@ -135,7 +117,7 @@ func (s *sourceSet) mayLackCommits() bool {
 		if voters := newest.Voters(); len(voters) > 0 {
 			quorum := len(voters)/2 + 1
 			missing := slices.DeleteFunc(voters, func(v uint64) bool {
-				return slices.ContainsFunc(s.replicas, func(r *disk.Replica) bool { return r.RaftID == v && r.HasIntactLog() })
+				return slices.ContainsFunc(s.witnesses, func(r *disk.Replica) bool { return r.RaftID == v && r.HasIntactLog() })
 			})
 			return len(missing) >= quorum
 		}

@@ -150,7 +150,7 @@ func TestRescueUsesBestSurvivingMetadata(t *testing.T) {
 }
 
 // The log positions of a reinitialized group are not comparable with those of its backups.
-func TestRescueMergesReinitializedGroupsWithBackups(t *testing.T) {
+func TestRescueSavesReinitializedGroupsAndBackups(t *testing.T) {
 	t.Parallel()
 	f := servertest.New(t, 3, erasure.Scheme{K: 2, M: 1})
 	check(t, f.Start(t).Stop())
@@ -173,7 +173,12 @@ func TestRescueMergesReinitializedGroupsWithBackups(t *testing.T) {
 	check(t, s.Stop())
 	forEachMatch(t, f.Dir, "backup/*", func(path string) error { return backup.Keep(vfs.OS{}, path) })
 	report, err := Run(t.Context(), Config{Drives: f.Config.Data, Secret: f.Config.Secret, CustomerKeys: []*seal.CustomerKey{customerKey(t)}})
-	if check(t, err); int(report.States[Recovered].Versions) != len(objects)+added || report.IsComplete() {
+	check(t, err)
+	saved := report.States[Recovered].Versions
+	for _, h := range report.Histories {
+		saved += h.States[Recovered].Versions
+	}
+	if int(saved) != len(objects)+added || report.IsComplete() {
 		t.Errorf("want %d objects and a warning: %+v", len(objects)+added, report)
 	}
 }

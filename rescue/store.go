@@ -12,6 +12,8 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
+	"path"
+	"path/filepath"
 	"sync"
 	"time"
 
@@ -38,6 +40,7 @@ type Store struct {
 	region  string
 	bucket  string // if empty, each source bucket maps to a bucket of the same name
 	prefix  string
+	suffix  string // of the bucket names, if the versions belong to another history
 	scratch string // directory for spooled parts
 	sent    sentKeys
 
@@ -66,6 +69,18 @@ func NewStore(c *client.Client, region, bucket, prefix, scratchDir string) *Stor
 	return &Store{client: c, region: region, bucket: bucket, prefix: prefix, scratch: scratchDir, sent: sentKeys{dir: scratchDir}, buckets: map[string]*targetBucket{}}
 }
 
+// openHistory implements historyTarget. A history gets separate buckets, or a separate prefix if all
+// versions go to one bucket.
+func (s *Store) openHistory(name string, cfg *Config) (string, func() error, error) {
+	other := NewStore(s.client, s.region, s.bucket, s.prefix+path.Join(AuxDirName, historiesDirName, name)+"/", filepath.Join(cfg.List, historiesDirName, name))
+	cfg.Target, cfg.Has, cfg.List = other, other.Has, other.scratch
+	if s.bucket != "" {
+		return "s3://" + s.bucket + "/" + other.prefix, other.Close, nil
+	}
+	other.suffix = "-" + name
+	return "s3://BUCKET" + other.suffix, other.Close, nil
+}
+
 // Close closes the file that records which keys have been sent.
 func (s *Store) Close() error { return s.sent.close() }
 
@@ -89,7 +104,7 @@ func (s *Store) Put(ctx context.Context, item *Item) error {
 		}
 		item.Reason = ""
 	}
-	bucket, key := item.Bucket, item.Key
+	bucket, key := suffixedBucketName(item.Bucket, s.suffix), item.Key
 	if s.bucket != "" {
 		bucket, key = s.bucket, s.prefix+item.Bucket+"/"+item.Key
 	}

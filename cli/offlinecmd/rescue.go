@@ -64,8 +64,11 @@ Holdfast cluster accepts them without their keys if you use --to s3:// and its r
 For s3://, set AWS_ENDPOINT_URL, AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. AWS_REGION and
 AWS_CA_BUNDLE are optional.
 
-The exit status is 0 if everything was saved, 1 if some versions were not, and 2 if the command
-could not start or finish.`,
+After a recovery or a restored snapshot, the drives can hold several histories. Versions that are
+not part of the current history are saved separately, and the report shows where.
+
+The exit status is 0 if everything was saved, 1 if some versions were not or if there are several
+histories, and 2 if the command could not start or finish.`,
 		Example: `  holdfast rescue /mnt/a /mnt/b /mnt/c --cluster-secret-file cluster.secret
   holdfast rescue /mnt/a /mnt/b /mnt/c --cluster-secret-file cluster.secret --to /backup
   holdfast rescue /mnt/a /mnt/b /mnt/c --to /backup --sse-c-key my.key --bucket photos`,

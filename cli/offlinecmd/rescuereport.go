@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"holdfast/cli/display"
 	"holdfast/rescue"
@@ -36,24 +37,19 @@ func (r *rescueFlags) stateDescriptions() [][2]string {
 // object version.
 const maxProblemsShown = 30
 
-// printReport prints the result of a rescue. The completed argument is false if the rescue ended
-// with an error.
-func (r *rescueFlags) printReport(w *display.Screen, report *rescue.Report, completed bool) error {
-	if r.json {
-		return json.NewEncoder(w).Encode(report)
-	}
+func (r *rescueFlags) printStates(w *display.Screen, states map[rescue.State]rescue.Count) {
 	t := display.NewTable("STATE", ">VERSIONS", ">SIZE", "")
 	for _, s := range r.stateDescriptions() {
-		if c := report.States[rescue.State(s[0])]; c.Versions > 0 || s[0] == string(rescue.Recovered) {
+		if c := states[rescue.State(s[0])]; c.Versions > 0 || s[0] == string(rescue.Recovered) {
 			t.AddRow(s[0], display.Count(c.Versions), display.Bytes(c.Bytes), s[1])
 		}
 	}
 	t.Print(w)
-	if report.PreviouslyRecovered.Versions > 0 {
-		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", display.Plural(report.PreviouslyRecovered.Versions, "version"))
-	}
+}
+
+func printRescueProblems(w *display.Screen, entries []rescue.Entry) {
 	var problems []string
-	for i, e := range report.Problems {
+	for i, e := range entries {
 		if i == maxProblemsShown {
 			problems = append(problems, "see versions.jsonl for the rest")
 			break
@@ -61,6 +57,41 @@ func (r *rescueFlags) printReport(w *display.Screen, report *rescue.Report, comp
 		problems = append(problems, fmt.Sprintf("%s %s/%s version %s: %s", e.State, e.Bucket, e.Key, e.Version, e.Reason))
 	}
 	display.PrintList(w, "Not saved, or saved incompletely:", problems)
+}
+
+func (r *rescueFlags) printHistories(w *display.Screen, report *rescue.Report) {
+	if n := len(report.SupersededGroups); n > 0 {
+		fmt.Fprintf(w, "\nFor %s, these drives hold only a history that the cluster has replaced. Add the other drives to get the current objects.\n",
+			display.Plural(n, "metadata group"))
+	}
+	if len(report.Histories) > 0 {
+		fmt.Fprintln(w, "\nThe metadata has more than one history, for example because of a recovery or a restored snapshot. "+
+			"The versions below are not part of the current history. Review them: they can be lost writes, or objects that were deleted on purpose.")
+	}
+	for _, h := range report.Histories {
+		fmt.Fprintf(w, "\n%s\n", h.Name)
+		if len(h.Drives) > 0 {
+			fmt.Fprintf(w, "Found in %s on %s\n", display.Plural(len(h.Groups), "metadata group"), strings.Join(h.Drives, ", "))
+		}
+		if h.Location != "" {
+			fmt.Fprintf(w, "Saved to %s\n", h.Location)
+		}
+		r.printStates(w, h.States)
+		printRescueProblems(w, h.Problems)
+	}
+}
+
+// printReport prints the result of a rescue. The completed argument is false if the rescue ended
+// with an error.
+func (r *rescueFlags) printReport(w *display.Screen, report *rescue.Report, completed bool) error {
+	if r.json {
+		return json.NewEncoder(w).Encode(report)
+	}
+	r.printStates(w, report.States)
+	if report.PreviouslyRecovered.Versions > 0 {
+		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", display.Plural(report.PreviouslyRecovered.Versions, "version"))
+	}
+	printRescueProblems(w, report.Problems)
 	var drives []string
 	for _, d := range report.MissingDrives {
 		if d.Node != "" {
@@ -93,6 +124,7 @@ func (r *rescueFlags) printReport(w *display.Screen, report *rescue.Report, comp
 	if report.WithoutLock > 0 {
 		fmt.Fprintf(w, "\nRetention and legal hold were not applied to %s, because the target bucket does not have Object Lock enabled.\n", display.Plural(report.WithoutLock, "version"))
 	}
+	r.printHistories(w, report)
 	if completed && r.to == "" {
 		fmt.Fprintln(w, "\nNothing was written. To save the objects, use --to.")
 	}

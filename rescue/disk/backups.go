@@ -15,6 +15,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 )
 
 // See FORMATS.md, "Metadata backups" and "Snapshots".
@@ -81,14 +82,16 @@ func openBackup(db *database, cluster id.Cluster) (*Replica, error) {
 		return nil, errors.New("the backup belongs to another cluster")
 	}
 	r := &Replica{
-		Origin: Backup, Path: db.path, Kept: strings.HasSuffix(db.path, keptBackupSuffix), HasBaseState: true,
-		Group: h.u32(), Taken: time.UnixMilli(int64(h.u64())).UTC(), Applied: h.u64(), term: h.u64(),
+		Origin: Backup, Path: db.path, Kept: strings.HasSuffix(db.path, keptBackupSuffix),
+		Group: h.u32(), Taken: time.UnixMilli(int64(h.u64())).UTC(),
 		records: sync.OnceValue(func() *database {
 			db.setFiles([]*sortedFile{f.index(int64(len(backupMagic) + frameHeaderSize + len(header)))})
 			return db
 		}),
 	}
-	r.voters = parseVoters(header[h.offset:])
+	applied := history.EntryID{Index: h.u64(), Term: h.u64()}
+	r.setState(applied, header[h.offset:])
+	r.selectUsableRun()
 	return r, nil
 }
 

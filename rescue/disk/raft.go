@@ -5,6 +5,10 @@ import (
 	"encoding/binary"
 	"slices"
 	"sort"
+
+	"github.com/zeebo/xxh3"
+
+	"holdfast/meta/history"
 )
 
 // See FORMATS.md, "The raft log".
@@ -26,13 +30,33 @@ type entry struct {
 	pos         logPosition // position of the log record
 	offset      uint32      // offset of the data within the record's payload
 	length      uint32
+	checksum    uint64                 // see commandChecksum
+	load        func() ([]byte, error) // replaces reader if the entry is stored in a database
+}
+
+// commandChecksum returns the checksum of a command, or 0 for an entry that has none.
+func commandChecksum(command []byte) uint64 {
+	if len(command) == 0 {
+		return 0
+	}
+	return xxh3.Hash(command)
+}
+
+func (e *entry) read() ([]byte, error) {
+	if e.load != nil {
+		return e.load()
+	}
+	offset := int64(e.pos.offset) + logHeaderSize + int64(e.offset)
+	return readRange(e.reader.fs, e.reader.segmentPath(e.pos.segment), offset, int(min(e.length, maxCommandSize)))
 }
 
 // raftLog holds the entries that belong to one replica in a drive's shared Raft log.
 type raftLog struct {
-	reader *logReader
-	raftID uint64
-	voters []uint64 // Raft IDs of the voters as of the log's base entry
+	reader     *logReader
+	raftID     uint64
+	voters     []uint64        // Raft IDs of the voters as of the log's base entry
+	configured history.History // the lineage as of that entry
+	commit     uint64          // the last index that was recorded as committed
 	entryRun
 	earlierRuns []entryRun // runs that precede gaps in the log, oldest first
 }
@@ -78,17 +102,23 @@ func (d *decoder) applySection(reader *logReader, pos logPosition, groups map[ui
 		g.setBase(d.u64(), d.u64())
 	}
 	if flags&hasConfig != 0 {
-		g.voters = parseVoters(d.next(int(d.u32())))
+		g.voters, g.configured.Lineage = parseConfig(d.next(int(d.u32())))
+		g.configured.Last = history.EntryID{Index: g.base, Term: g.term}
 	}
 	if flags&hasHard != 0 {
-		d.next(24)
+		d.next(16)
+		g.commit = d.u64()
 	}
 	if flags&hasEntries != 0 {
 		for range d.u32() {
 			e := entry{command: d.u8() == entryTypeNormal, term: d.u64(), index: d.u64(), reader: reader, pos: pos, length: d.u32()}
 			e.offset = uint32(d.offset)
-			if d.next(int(e.length)); d.truncated {
+			data := d.next(int(e.length))
+			if d.truncated {
 				return
+			}
+			if e.command {
+				e.checksum = commandChecksum(data)
 			}
 			g.add(e)
 		}
@@ -212,8 +242,7 @@ func readEntries(entries []entry, commands bool, visit func(index uint64, data [
 		if e.command != commands || e.length == 0 {
 			continue
 		}
-		offset := int64(e.pos.offset) + logHeaderSize + int64(e.offset)
-		b, err := readRange(e.reader.fs, e.reader.segmentPath(e.pos.segment), offset, int(min(e.length, maxCommandSize)))
+		b, err := e.read()
 		if err == nil {
 			err = visit(e.index, b)
 		}

@@ -2,6 +2,7 @@ package disk
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"maps"
@@ -12,12 +13,16 @@ import (
 
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"holdfast/meta/history"
 )
 
 // See FORMATS.md, "The KV".
 const (
 	configPrefix  = "rc"
 	appliedPrefix = "ra"
+	keptPrefix    = "rk"
+	forcedPrefix  = "rf"
 	piecePrefix   = "rp"
 	rangePrefix   = 'g'
 	rangeLen      = 9
@@ -39,8 +44,9 @@ type Origin int
 
 // The origins, in order of preference.
 const (
-	Live     Origin = iota // the directories badger and raft
-	SetAside               // badger.damaged* or raft.damaged*
+	Live       Origin = iota // the directories badger and raft
+	Superseded               // kept in a database after another history replaced it
+	SetAside                 // badger.damaged* or raft.damaged*
 	Backup
 )
 
@@ -49,6 +55,8 @@ const (
 type Replica struct {
 	Group  uint32
 	Origin Origin
+	// Drive is the path of the data directory.
+	Drive string
 	// Path and Taken identify a backup. Kept is set if it is marked as the last good state.
 	Path  string
 	Taken time.Time
@@ -61,11 +69,13 @@ type Replica struct {
 	// RaftID identifies the replica within its group.
 	RaftID uint64
 
-	voters   []uint64         // Raft IDs of the voters as of Applied, or nil if unknown
-	term     uint64           // term of the command at Applied
-	records  func() *database // nil if there are no records
-	prefix   []byte           // of the keys in the database
-	allRuns  []entryRun       // includes the runs that selectUsableRun discards
+	voters   []uint64          // Raft IDs of the voters as of Applied, or nil if unknown
+	term     uint64            // term of the command at Applied
+	records  func() *database  // nil if there are no records
+	prefix   []byte            // of the keys in the database
+	allRuns  []entryRun        // includes the runs that selectUsableRun discards
+	spans    []history.History // the known parts of the replica's history
+	forced   map[uint64]bool   // members for which the replica voted; false for placeholders
 	log      *raftLog
 	lastSeen struct{ term, index uint64 } // the last command seen, even if it follows a gap
 }
@@ -88,7 +98,11 @@ func (d *Drive) Replicas() []*Replica {
 			all = append(all, pairReplicas(SetAside, &database{}, d.readRaftLog(name))...)
 		}
 	}
-	return append(all, d.backupReplicas()...)
+	all = append(all, d.backupReplicas()...)
+	for _, r := range all {
+		r.Drive = d.Path
+	}
+	return all
 }
 
 // pairReplicas returns the replicas that have records in db, a log in logs, or both.
@@ -105,15 +119,22 @@ func pairReplicas(origin Origin, db *database, logs map[uint32]*raftLog) (all []
 		}
 	}
 	for config := range db.scan([]byte(configPrefix)) {
-		if len(config.key) == len(configPrefix)+4 && len(config.value) >= 16 {
-			db.loadStoredReplica(byGroup, config.key[len(configPrefix):], config.value)
+		r := db.loadStoredReplica(config)
+		if r == nil {
+			continue
 		}
+		if log := logs[r.Group]; log != nil && log.raftID == r.RaftID && log.belongsTo(&r.spans[0]) {
+			r.log = log
+			delete(byGroup, r.Group)
+		}
+		all = append(all, r)
 	}
+	all = append(all, db.keptReplicas()...)
 	if all = slices.AppendSeq(all, maps.Values(byGroup)); db.damage() != nil {
 		all = append(all, db.unassignedRanges(all)...)
 	}
 	for _, r := range all {
-		r.Origin = origin
+		r.Origin = cmp.Or(r.Origin, origin)
 		r.selectUsableRun()
 	}
 	return all
@@ -135,7 +156,7 @@ func (db *database) unassignedRanges(known []*Replica) (found []*Replica) {
 		if rangeID == math.MaxUint64 {
 			return found
 		}
-		from = binary.BigEndian.AppendUint64([]byte{rangePrefix}, rangeID+1)
+		from = encodeRange(rangeID + 1)
 	}
 }
 
@@ -153,24 +174,38 @@ func (r *Replica) HasIntactLog() bool {
 	return r.Origin == Live && r.log != nil && r.log.reader.damage == nil
 }
 
-// parseVoters returns the Raft IDs of the voters in an encoded group configuration, or nil if it is
-// truncated.
-func parseVoters(config []byte) (voters []uint64) {
+// lineageConfigVersion is the first version of a group configuration that ends with a lineage.
+const lineageConfigVersion = 3
+
+// parseConfig returns the Raft IDs of the voters and the lineage in an encoded group configuration.
+// A part that is malformed is returned empty.
+func parseConfig(config []byte) (voters []uint64, lineage history.Lineage) {
 	r := decoder{b: config}
-	r.next(1 + 8)
+	version, _ := r.u8(), r.u64()
 	r.next(int(r.u32()) * (8 + 16)) // skip the members
 	for range r.u32() {
 		if voters = append(voters, r.u64()); r.truncated {
-			return nil
+			return nil, lineage
 		}
 	}
-	return voters
+	for range 3 { // skip the learners, outgoing voters and next learners
+		r.next(int(r.u32()) * 8)
+	}
+	r.u8()
+	r.next(int(r.u32()) * 8) // skip the standbys
+	if version >= lineageConfigVersion && !r.truncated {
+		lineage, _ = history.DecodeLineage(config[r.offset:])
+	}
+	return voters, lineage
 }
 
 // Voters returns the Raft IDs of the group's voters at the end of the replica's log, or nil if they
 // are unknown. Non-voting replicas, such as standbys, are not needed for a commit and may lag.
+//
+// If a release up to 0.5.0 has forced a quorum, the replica's own ID replaces the ID of each member on
+// whose behalf it voted.
 func (r *Replica) Voters() []uint64 {
-	voters := slices.Clone(r.voters)
+	voters, forced := slices.Clone(r.voters), maps.Clone(r.forced)
 	if len(voters) == 0 {
 		return nil
 	}
@@ -178,6 +213,9 @@ func (r *Replica) Voters() []uint64 {
 	_ = r.visitEntries(r.Applied, false, func(_ uint64, data []byte) error {
 		var change raftpb.ConfChangeV2
 		err := proto.Unmarshal(data, &change)
+		if c := change.GetChanges(); len(c) == 2 && forced[c[1].GetNodeId()] { // a placeholder replaces a lost member
+			forced[c[0].GetNodeId()] = false
+		}
 		for _, c := range change.GetChanges() {
 			voters = slices.DeleteFunc(voters, func(v uint64) bool { return v == c.GetNodeId() })
 			if c.GetType() == raftpb.ConfChangeAddNode {
@@ -186,13 +224,18 @@ func (r *Replica) Voters() []uint64 {
 		}
 		return err
 	})
+	for i, v := range voters {
+		if _, ok := forced[v]; ok {
+			voters[i] = r.RaftID
+		}
+	}
 	return voters
 }
 
 // initFromLogStart gives the replica an empty base state if its log goes back to the creation of
 // the group.
 func (r *Replica) initFromLogStart() {
-	for _, g := range append(slices.Clone(r.log.earlierRuns), r.log.entryRun) {
+	for _, g := range r.log.runs() {
 		if g.hasStart && g.base == firstIndex {
 			r.HasBaseState, r.Applied, r.term = true, g.base, g.term
 			return
@@ -211,7 +254,8 @@ func (r *Replica) selectUsableRun() {
 	if r.log.hasStart && r.log.base > r.lastSeen.index {
 		r.lastSeen.term, r.lastSeen.index = r.log.term, r.log.base
 	}
-	if r.allRuns = append(slices.Clone(r.log.earlierRuns), r.log.entryRun); !r.HasBaseState {
+	r.spans = append(r.spans, r.log.spans()...)
+	if r.allRuns = r.log.runs(); !r.HasBaseState {
 		return
 	}
 	for _, g := range slices.Backward(r.allRuns) {
@@ -227,28 +271,44 @@ func (r *Replica) selectUsableRun() {
 // position is later than the result of Last, part of the log has been lost.
 func (r *Replica) LastSeen() (term, index uint64) { return r.lastSeen.term, r.lastSeen.index }
 
-// firstIndex is the base index of a new group's log.
-const firstIndex = 1
+// firstIndex and firstTerm identify the base entry of a new group's log.
+const firstIndex, firstTerm = 1, 1
 
-// loadStoredReplica adds one group's replica from the database to the given map.
-func (db *database) loadStoredReplica(replicas map[uint32]*Replica, encodedGroup, config []byte) {
-	applied, err := db.get(append([]byte(appliedPrefix), encodedGroup...))
-	if err != nil || len(applied) < 24 {
-		return // the replica was still being created
+// loadStoredReplica returns the replica that has the given configuration record, or nil if the replica
+// was still being created.
+func (db *database) loadStoredReplica(record row) *Replica {
+	group := record.key[len(configPrefix):]
+	config, err := db.readValue(record)
+	db.recordDamage(db.path, err)
+	applied, err := db.get(append([]byte(appliedPrefix), group...))
+	if err != nil || len(group) != 4 || len(config) < 24 || len(applied) < 24 {
+		return nil
 	}
-	group := binary.BigEndian.Uint32(encodedGroup)
-	r := replicas[group]
-	if raftID := binary.LittleEndian.Uint64(config[8:]); r == nil || r.log.raftID != raftID {
-		if r != nil && r.HasBaseState && r.log.raftID > raftID {
-			return // superseded by a newer replica
+	r := &Replica{Group: binary.BigEndian.Uint32(group), RaftID: binary.LittleEndian.Uint64(config[8:]), forced: map[uint64]bool{}}
+	r.setState(history.EntryID{Index: binary.LittleEndian.Uint64(applied[8:]), Term: binary.LittleEndian.Uint64(applied[16:])}, config[24:])
+	r.setRange(db, binary.LittleEndian.Uint64(config))
+	forced, _ := db.get(append([]byte(forcedPrefix), group...)) // without it, the replica counts as a minority
+	if d := (decoder{b: forced}); d.u64() == r.RaftID {
+		for member, lost := d.u64(), d.u8(); !d.truncated; member, lost = d.u64(), d.u8() {
+			r.forced[member] = lost == 1
 		}
-		r = &Replica{Group: group, RaftID: raftID}
-		replicas[group] = r
 	}
-	r.HasBaseState, r.Applied, r.term = true, binary.LittleEndian.Uint64(applied[8:]), binary.LittleEndian.Uint64(applied[16:])
-	r.voters = parseVoters(config[min(len(config), 24):])
-	r.records = func() *database { return db }
-	r.prefix = binary.BigEndian.AppendUint64([]byte{rangePrefix}, binary.LittleEndian.Uint64(config))
+	return r
+}
+
+// setState sets the log position and the encoded configuration of the replica's records.
+func (r *Replica) setState(applied history.EntryID, config []byte) {
+	r.HasBaseState, r.Applied, r.term, r.spans = true, applied.Index, applied.Term, []history.History{{Last: applied}}
+	r.voters, r.spans[0].Lineage = parseConfig(config)
+}
+
+func (r *Replica) setRange(db *database, rangeID uint64) {
+	r.records, r.prefix = func() *database { return db }, encodeRange(rangeID)
+}
+
+// encodeRange returns the prefix of the keys in a range.
+func encodeRange(rangeID uint64) []byte {
+	return binary.BigEndian.AppendUint64([]byte{rangePrefix}, rangeID)
 }
 
 // Last returns the term and index of the last usable command in the replica's records or log.
