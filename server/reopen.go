@@ -106,11 +106,9 @@ func (s *storage) openAndStartReplicas(ctx context.Context, config drive.Config,
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}
-	handle := replicaHandle(d)
-	handle.GroupStatus = s.opener.GroupStatus
 	if !wantID.IsZero() && d.ID() != wantID {
 		err = fmt.Errorf("%s now contains drive %s, expected %s", path, d.ID(), wantID)
-	} else if err = s.host.AddDrive(ctx, handle); vfs.IsFull(err) {
+	} else if err = s.host.AddDrive(ctx, replicaHandle(d)); vfs.IsFull(err) {
 		err = kind.Wrap(kind.Full, err, "open %s", path)
 	}
 	if err != nil {

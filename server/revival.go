@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holdfast/api/admin"
-	"holdfast/cluster"
 	"holdfast/cluster/revive"
 	"holdfast/identity/sigv4"
 	"holdfast/meta/store"
@@ -22,10 +21,6 @@ func (s *server) enableRevival(c *core) error {
 	}
 	s.reviver = revive.New(revive.Config{
 		Cluster: c.storage.cluster, Groups: groups, Sources: sources, View: s.directory.View, Logger: s.cfg.Logger,
-		ResetStartTokens: func(ctx context.Context) error { return cluster.ResetStartTokens(ctx, c.meta) },
-		RecordRollback: func(ctx context.Context, _ uint64) error {
-			return cluster.RecordUnannouncedRollback(ctx, c.meta, time.Now().String(), time.Now())
-		},
 	})
 	s.onShutdown(stageRevival, s.reviver.Close)
 	root := s.rootCredentials()

@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/internal/telemetry"
 	"holdfast/meta"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/node"
 )
@@ -185,9 +186,9 @@ func (s *server) groupStats() []telemetry.Group {
 // toGroupStats converts a group's status to metrics. Even a follower reports whether the group has
 // a leader, because the monitoring system may be unable to reach the leader's node.
 func toGroupStats(g *raftgroup.GroupStatus) telemetry.Group {
-	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: g.Term}
+	f := telemetry.Group{Number: g.Group, Leader: !g.Leader.IsZero(), Term: history.TermNumber(g.Term)}
 	for _, r := range g.Replicas {
-		f.Applied, f.Term, f.Leader = max(f.Applied, r.Applied), max(f.Term, r.Term), f.Leader || r.Leader != 0
+		f.Applied, f.Term, f.Leader = max(f.Applied, r.Applied), max(f.Term, history.TermNumber(r.Term)), f.Leader || r.Leader != 0
 	}
 	for _, m := range g.Members {
 		f.StandbyLag = max(f.StandbyLag, m.Lag)

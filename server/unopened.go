@@ -15,7 +15,6 @@ import (
 	"holdfast/cluster/reopen"
 	"holdfast/internal/kind"
 	"holdfast/internal/quantity"
-	"holdfast/meta/replica"
 	"holdfast/node/drive"
 )
 
@@ -45,8 +44,6 @@ const (
 	adviceEmpty = "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory"
 	// adviceKept is the advice for a drive whose damaged metadata could not be set aside.
 	adviceKept = "Do not erase the drive. It is rebuilt automatically once its groups are healthy on other drives; if they cannot be, run `holdfast admin revive`"
-	// adviceAbandoned is the advice for a drive that was missing when the cluster was revived.
-	adviceAbandoned = "Stop the node, copy any missing objects from the drive with `holdfast rescue`, and erase the drive before you start the node again"
 	// adviceLastCopy replaces adviceKept if the server cannot open any drive.
 	adviceLastCopy = "Copy the objects with `holdfast rescue` first. To continue on these drives, append \".damaged\" to the name of each damaged directory, start the server and run `holdfast admin revive`"
 )
@@ -56,8 +53,6 @@ func retryAdvice(err error) string {
 	switch {
 	case errors.Is(err, drive.ErrIndispensable):
 		return adviceKept
-	case errors.Is(err, replica.ErrAbandoned):
-		return adviceAbandoned
 	case errors.Is(err, errDirEmpty):
 		return adviceEmpty
 	case errors.Is(err, errNotResponding):

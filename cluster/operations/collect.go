@@ -11,6 +11,7 @@ import (
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
@@ -247,7 +248,7 @@ func (cs *clusterState) groupStatuses() []GroupStatus {
 	all := make([]GroupStatus, 0, len(cs.groups))
 	for i := range cs.groups {
 		g := &cs.groups[i]
-		s := GroupStatus{Number: g.Group, Term: g.Term, Replicas: len(g.Replicas), Joint: g.Joint, Trouble: cs.groupProblems(g)}
+		s := GroupStatus{Number: g.Group, Term: history.TermNumber(g.Term), Replicas: len(g.Replicas), Joint: g.Joint, Trouble: cs.groupProblems(g)}
 		if !g.Leader.IsZero() {
 			s.Leader = g.Leader.String()
 			if d := cs.Drive(g.Leader); d != nil {

@@ -54,7 +54,7 @@ func (cs *clusterState) groupsWithoutQuorum() (n int) {
 	for i := range cs.groups {
 		g := &cs.groups[i]
 		hasQuorum := func(r raftgroup.ReplicaStatus) bool {
-			return len(r.Voters) == 0 || g.CanElect(r.Voters, slices.Concat(online, r.VotesFor))
+			return len(r.Voters) == 0 || g.CanElect(r.Voters, online)
 		}
 		if g.Leader.IsZero() && len(g.Replicas) > 0 && !slices.ContainsFunc(g.Replicas, hasQuorum) {
 			n++

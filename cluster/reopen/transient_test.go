@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"holdfast/internal/vfs"
-	"holdfast/meta/replica"
 )
 
 func TestOfflineDriveIsReopenedOnceDiskWorks(t *testing.T) {
@@ -40,7 +39,7 @@ func TestOfflineDriveIsReopenedOnceDiskWorks(t *testing.T) {
 func TestAbandonedDriveIsNotRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s, attempts := newTestNode(t), 0
-		s.reopenErr = func() error { attempts++; return replica.ErrAbandoned }
+		s.reopenErr = func() error { attempts++; return drive.ErrWrongCluster }
 		s.start()
 		s.current.Fail(syscall.EIO)
 		time.Sleep(time.Minute)

@@ -2,9 +2,11 @@ package repair
 
 import (
 	"testing"
+	"time"
 
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/node"
 	"holdfast/proto/metapb"
@@ -31,9 +33,9 @@ func TestAbandonedDriveIsRebuiltWithoutDelay(t *testing.T) {
 		w.layout.updateDrive(d, setOffline)
 	}
 	g := newGroupsLeading(1)
-	g.status.Groups = []raftgroup.GroupStatus{{Group: 1, Members: []raftgroup.MemberStatus{
-		{RaftID: 1, Drive: abandoned, Voter: true, Lost: true, Abandoned: true},
-		{RaftID: 2, Drive: offline, Voter: true},
+	g.status.Groups = []raftgroup.GroupStatus{{Group: 1, Recoveries: []history.Recovery{
+		{Time: w.repair.cfg.Now().Add(-time.Hour), Abandoned: []id.Drive{offline}},
+		{Time: w.repair.cfg.Now(), Abandoned: []id.Drive{abandoned}},
 	}}}
 	w.repair.cfg.Groups = g
 	w.repair.markAbandonedDrives(t.Context())

@@ -12,7 +12,6 @@ import (
 	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/meta"
-	"holdfast/meta/raftgroup"
 	"holdfast/proto/metapb"
 )
 
@@ -232,17 +231,25 @@ func (r *Repairer) warnRateLimited(d id.Drive, message string, args ...any) {
 	r.cfg.Logger.Warn(message, append([]any{"drive", d}, args...)...)
 }
 
+// abandonmentPeriod is how long after a recovery its abandoned drives are marked as lost immediately.
+// Later, such a drive may have rejoined, and an outage is treated like any other.
+const abandonmentPeriod = 10 * time.Minute
+
 // markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
 // recovery. The shards and the remaining replicas on those drives are then rebuilt without delay.
 func (r *Repairer) markAbandonedDrives(ctx context.Context) {
 	f, seen := r.driveSet(), map[id.Drive]bool{}
-	var members []raftgroup.MemberStatus
+	var abandoned []id.Drive
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
-		members = append(members, g.Members...)
+		for _, recovery := range g.Recoveries {
+			if r.cfg.Now().Sub(recovery.Time).Abs() < abandonmentPeriod {
+				abandoned = append(abandoned, recovery.Abandoned...)
+			}
+		}
 	}
-	for _, m := range members {
-		d := f.Drive(m.Drive)
-		if !m.Voter || !m.Abandoned || d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == shardmove.Lost {
+	for _, drive := range abandoned {
+		d := f.Drive(drive)
+		if d == nil || seen[d.ID] || f.Alive(d.ID) || f.Disposition(d.ID) == shardmove.Lost {
 			continue
 		}
 		seen[d.ID] = true

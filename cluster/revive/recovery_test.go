@@ -2,56 +2,55 @@ package revive
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
+	"holdfast/meta/replica"
 )
 
-var errFlush = errors.New("flush failed")
+// failingFlush simulates a drive that cannot store a forced quorum.
+type failingFlush struct{ fakeGroups }
 
-// failingFlush simulates one group in which forcing a quorum takes effect immediately, but the
-// first calls return an error.
-type failingFlush struct {
-	fakeGroups
-	failures int
-	durable  bool
+func (*failingFlush) Restore(context.Context, replica.RestoreRequest) error {
+	return kind.New(kind.Unavailable, "flush failed")
 }
 
-func (f *failingFlush) ForceQuorum(_ context.Context, _ uint32, drive id.Drive, lost []id.Drive) error {
-	g := &f.status.Groups[0]
-	g.Leader, g.Replicas[0].VotesFor = drive, lost
-	if f.failures--; f.failures >= 0 {
-		return errFlush
+func TestFailedRecoveryEndsAndReportsCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, f := id.Drive{1}, &failingFlush{}
+		f.status.Groups = []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Voters: []id.Drive{a, {8}, {9}}}}}}
+		r := New(Config{Groups: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		if l, err := r.Revive(t.Context(), r.assessGroups(t.Context()).Code); err != nil || !l.Restoring {
+			t.Errorf("Revive = %+v, %v", l, err)
+		}
+		time.Sleep(2 * reviveTimeout)
+		if l, _ := r.FindLosses(t.Context()); l.Restoring || !strings.Contains(l.RestoreError, "flush failed") {
+			t.Errorf("FindLosses = %+v", l)
+		}
+	})
+}
+
+func TestGroupWithOutdatedOrDivergedVotersIsLost(t *testing.T) {
+	a, b := id.Drive{1}, id.Drive{2}
+	has := func(d id.Drive, index, term uint64, voters ...id.Drive) raftgroup.ReplicaStatus {
+		h := &history.History{Last: history.EntryID{Index: index, Term: term}}
+		return raftgroup.ReplicaStatus{Drive: d, RaftID: 1, Last: index, LastTerm: term, Voters: voters, History: h}
 	}
-	f.durable = true
-	return nil
-}
-
-func TestReviveSucceedsOnlyWhenDurable(t *testing.T) {
-	for _, failures := range []int{2, 1000} {
-		synctest.Test(t, func(t *testing.T) {
-			a := id.Drive{1}
-			f := &failingFlush{failures: failures}
-			f.status.Groups = []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Voters: []id.Drive{a, {8}, {9}}}}}}
-			r := New(Config{
-				Groups: f, ResetStartTokens: func(context.Context) error { return nil },
-				View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
-			})
-			code := r.assessGroups(t.Context()).Code
-			for attempt := range 2 {
-				_, err := r.Revive(t.Context(), code)
-				if f.durable != (failures == 2) || f.durable != (err == nil) || err != nil && !strings.Contains(err.Error(), errFlush.Error()) {
-					t.Errorf("%d failures, attempt %d: durable %t, error %v", failures, attempt, f.durable, err)
-				}
-			}
-		})
+	outdated, standby := has(a, 5, 2, a), has(b, 9, 2, a)
+	outdated.Outdated, standby.Standbys = true, []id.Drive{b}
+	for _, replicas := range [][]raftgroup.ReplicaStatus{{outdated, standby}, {has(a, 9, 2, a, b, id.Drive{3}), has(b, 9, 3, a, b, id.Drive{3})}} {
+		if plan, lost := detectQuorumLoss(&raftgroup.GroupStatus{Replicas: replicas}); !lost || plan.From != b {
+			t.Errorf("%+v: lost = %t, plan = %+v", replicas, lost, plan)
+		}
 	}
 }
 
@@ -64,7 +63,7 @@ func TestLossOfGroupWithGaps(t *testing.T) {
 		"gim":   {{3}},
 		"igm":   {{3}},
 		"iiggm": {{5}},
-		"igggm": {{5}, {2}, {3}, {4}},
+		"igggm": {{5}},
 	} {
 		var g raftgroup.GroupStatus
 		all := []id.Drive{{1}, {2}, {3}, {4}, {5}}[:len(voters)]

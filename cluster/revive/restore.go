@@ -3,27 +3,31 @@ package revive
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
-	"math"
 	"slices"
+	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
-	"holdfast/meta"
-	"holdfast/meta/raftgroup"
+	"holdfast/meta/history"
 	"holdfast/meta/replica"
 )
 
 // Sources provides access to the stored copies of the groups on all nodes.
 type Sources interface {
 	Sources(ctx context.Context) []replica.DriveSources
-	Restore(ctx context.Context, request replica.RestoreRequest) error
 }
 
 const (
 	// maxRestoreWait is how long Revive waits for a restore before it reports it as in progress.
 	maxRestoreWait = 30 * time.Second
+	// maxSearches limits the attempts to search all drives for the copies of one group.
+	maxSearches = 20
 	// restoredElectionTimeout is how long a restored group may take to flush its state, apply its
 	// log and elect a leader.
 	restoredElectionTimeout = 10 * time.Minute
@@ -58,7 +62,7 @@ func (r *Reviver) Close() {
 }
 
 // startRestore recovers the confirmed groups in the background, and waits up to maxRestoreWait.
-func (r *Reviver) startRestore(ctx context.Context, confirmed []LostGroup) (*LossReport, error) {
+func (r *Reviver) startRestore(ctx context.Context, confirmed *LossReport) (*LossReport, error) {
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	job, previous := &restoreJob{cancel: cancel, done: make(chan struct{})}, r.job.Load()
 	if running, _ := previous.state(); running || !r.job.CompareAndSwap(previous, job) {
@@ -80,79 +84,93 @@ func (r *Reviver) startRestore(ctx context.Context, confirmed []LostGroup) (*Los
 	return r.FindLosses(ctx)
 }
 
-// restoreGroups recovers the system group first. A rollback is recorded there before it changes an
-// object group, so that no background job can act on stale records without that knowledge.
-func (r *Reviver) restoreGroups(ctx context.Context, confirmed []LostGroup) error {
-	var restored []uint32
-	if g := confirmed[0]; g.Number == meta.SystemGroup && g.Restore != nil {
-		if err := r.restoreGroup(ctx, g); err != nil {
-			return err
+// restoreGroups recovers the lost groups of a confirmed report, and waits for their leaders. All of
+// them store the same recovery ID.
+func (r *Reviver) restoreGroups(ctx context.Context, confirmed *LossReport) error {
+	recovery := history.Recovery{ID: strings.ToLower(rand.Text()[:recoveryIDLen]), Time: time.Now().UTC()}
+	for _, known := range confirmed.histories() { // the recovery must prevail even if a clock is wrong
+		if last := known.LastRecovery().Time; !recovery.Time.After(last) {
+			recovery.Time = last.Add(time.Millisecond)
 		}
-		if err := r.awaitElections(ctx, []uint32{g.Number}); err != nil {
-			return err
-		}
-		confirmed = confirmed[1:]
 	}
-	now, err := r.recoverGroups(ctx, confirmed)
-	if err != nil {
-		return err
-	}
-	var firstErr error
-	for _, g := range confirmed {
-		if g.Restore == nil {
-			continue
+	var forced errgroup.Group // concurrent calls share the flushes of a drive
+	for _, g := range confirmed.Lost {
+		if !g.From.IsZero() {
+			forced.Go(func() error { return r.forceQuorum(ctx, confirmed.newRequest(&g, recovery)) })
 		}
-		if g.isRollback() {
-			if now.lostGroup(meta.SystemGroup) != nil {
-				firstErr = cmp.Or(firstErr, fmt.Errorf("group %d cannot be rolled back until group 0 has been recovered", g.Number))
-				continue
-			}
-			if err := r.recordRollback(ctx); err != nil {
-				return err
-			}
-		}
-		firstErr, restored = cmp.Or(firstErr, r.restoreGroup(ctx, g)), append(restored, g.Number)
 	}
-	return cmp.Or(firstErr, r.awaitElections(ctx, restored))
+	err := forced.Wait()
+	for _, g := range confirmed.Lost {
+		if g.Restore != nil {
+			err = cmp.Or(err, r.restoreGroup(ctx, g, recovery))
+		}
+	}
+	return cmp.Or(err, r.awaitElections(ctx))
 }
 
-func (r *Reviver) recordRollback(ctx context.Context) error {
+// recoveryIDLen is the number of base32 digits in the ID of a recovery.
+const recoveryIDLen = 16
+
+// histories returns the known histories of all replicas and sources.
+func (l *LossReport) histories() (all []*history.History) {
+	for _, g := range l.status.Groups {
+		for _, one := range g.Replicas {
+			all = append(all, one.History)
+		}
+	}
+	for _, s := range l.sources {
+		all = append(all, s.History)
+	}
+	return slices.DeleteFunc(all, func(h *history.History) bool { return h == nil })
+}
+
+// newRequest returns the request that carries out the plan for g.
+func (l *LossReport) newRequest(g *LostGroup, recovery history.Recovery) replica.RestoreRequest {
+	request := replica.RestoreRequest{Source: replica.Source{Kind: replica.RunningVoter, Group: g.Number, Drive: g.From, Time: g.LastChange}}
+	if g.Restore != nil {
+		request = g.Restore.request
+	} else if g.FromStandby {
+		request.Source.Kind = replica.RunningStandby
+	}
+	for _, one := range l.status.Groups[g.Number].Replicas {
+		request.MaxRaftID, request.MaxTerm = max(request.MaxRaftID, one.RaftID), max(request.MaxTerm, one.Term)
+		request.MaxIndex = max(request.MaxIndex, one.Last)
+		recovery.Survivors = append(recovery.Survivors, one.Drive)
+	}
+	for _, s := range l.sources {
+		if s.Group == g.Number {
+			request.MaxTerm, request.MaxIndex = max(request.MaxTerm, s.Term), max(request.MaxIndex, s.Index)
+		}
+	}
+	recovery.Abandoned = slices.DeleteFunc(slices.Clone(g.Gone), func(d id.Drive) bool { return slices.Contains(l.online, d) })
+	request.Recovery = recovery
+	return request
+}
+
+// forceQuorum recovers a group from a running replica. The request is idempotent, and is retried while
+// the replica is unavailable.
+func (r *Reviver) forceQuorum(ctx context.Context, request replica.RestoreRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, reviveTimeout)
 	defer cancel()
-	for {
-		err := r.cfg.RecordRollback(ctx, math.MaxUint64)
+	for failures := 1; ; failures++ {
+		err := r.cfg.Groups.Restore(ctx, request)
 		if err == nil {
 			return nil
 		}
-		if wait.Sleep(ctx, pollInterval) != nil {
-			return fmt.Errorf("cannot record the rollback in group 0: %w", err)
+		if !kind.Is(err, kind.Unavailable) || wait.Sleep(ctx, wait.Backoff(failures, pollInterval, electionTimeout)) != nil {
+			return fmt.Errorf("group %d: %w", request.Source.Group, err)
 		}
+		r.cfg.Logger.Warn("cannot force a quorum in a metadata group; will retry", "group", request.Source.Group, "drive", request.Source.Drive, "error", err)
 	}
-}
-
-// resumeSystemGroup lets the nodes start with the recovered system group. A starting node waits for
-// that before it runs its jobs, so any rollback of the group is recorded first. The group's index
-// reveals a rollback, even if an earlier attempt was interrupted.
-func (r *Reviver) resumeSystemGroup(ctx context.Context, g *raftgroup.GroupStatus) error {
-	last := g.Last
-	for _, one := range g.Replicas {
-		last = max(last, one.Last)
-	}
-	if since := last - last%replica.RollbackIndexJump; since > 0 {
-		if err := r.cfg.RecordRollback(ctx, since); err != nil {
-			return fmt.Errorf("cannot record the rollback in group 0: %w", err)
-		}
-	}
-	return r.cfg.ResetStartTokens(ctx)
 }
 
 // restoreGroup carries out the confirmed plan of one group. If a source turns out to be damaged, it
 // continues with another one, unless that would lose more than the operator has confirmed.
-func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
+func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup, recovery history.Recovery) error {
 	var tried []string
 	var failed replica.Source // the last source that was tried
 	var lastErr error
-	for {
+	for searches := 1; ; searches++ {
 		now, err := r.FindLosses(ctx)
 		if err != nil {
 			return err
@@ -167,6 +185,11 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
 		// After any other error the outcome is unknown, and a second rollback could split the group.
 		case lastErr != nil && !readFailed:
 			return lastErr
+		case len(now.Unsearched) > 0 && g.Restore == nil && searches < maxSearches: // a drive is busy
+			if err := wait.Sleep(ctx, pollInterval); err != nil {
+				return err
+			}
+			continue
 		case g.planKey() != confirmed.planKey():
 			return cmp.Or(lastErr, fmt.Errorf("group %d: the available drives or copies have changed", g.Number))
 		case slices.Contains(tried, g.Restore.Source.Key()):
@@ -174,7 +197,7 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
 		}
 		s := g.Restore.Source
 		r.cfg.Logger.Warn("restoring a metadata group", "group", g.Number, "source", s.Kind, "drive", s.Drive, "path", s.Path, "rollback", g.Restore.Rollback)
-		if err = r.cfg.Sources.Restore(ctx, g.Restore.request); err == nil {
+		if err = r.cfg.Groups.Restore(ctx, now.newRequest(g, recovery)); err == nil {
 			return nil
 		}
 		r.cfg.Logger.Warn("cannot restore a metadata group from a stored copy", "group", g.Number, "path", s.Path, "error", err)
@@ -182,11 +205,10 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup) error {
 	}
 }
 
-// awaitElections waits until each of the groups has a leader or needs another recovery.
-func (r *Reviver) awaitElections(ctx context.Context, groups []uint32) error {
+// awaitElections waits until each group has a leader or needs another recovery.
+func (r *Reviver) awaitElections(ctx context.Context) error {
 	for end := time.Now().Add(restoredElectionTimeout); time.Now().Before(end); {
-		now := r.assessGroups(ctx)
-		if !slices.ContainsFunc(groups, func(g uint32) bool { return now.status.Groups[g].Leader.IsZero() && now.lostGroup(g) == nil }) {
+		if now := r.assessGroups(ctx); now.Leaderless == len(now.Lost) {
 			return ctx.Err()
 		}
 		if err := wait.Sleep(ctx, pollInterval); err != nil {

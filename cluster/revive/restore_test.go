@@ -106,10 +106,8 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 			if c.unsearched {
 				f.status.Drives = append(f.status.Drives, raftgroup.DriveStatus{Drive: id.Drive{2}})
 			}
-			recorded := false
 			r := New(Config{
 				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
-				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context, uint64) error { recorded = true; return nil },
 			})
 			report, _ := r.FindLosses(t.Context())
 			if report, err := r.Revive(t.Context(), report.Code); err != nil || report.Restoring != (c.first == "slow") {
@@ -118,26 +116,10 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 			time.Sleep(2 * time.Hour)
 			report, _ = r.FindLosses(t.Context())
 			restored := slices.Contains(f.tried, "valid")
-			if strings.Join(f.tried, " ") != c.want || recorded != restored || (report.RestoreError == "") != (restored || c.unsearched) {
-				t.Errorf("%+v: tried %v, recorded %t, report %+v", c, f.tried, recorded, report)
+			if strings.Join(f.tried, " ") != c.want || (report.RestoreError == "") != (restored || c.unsearched) {
+				t.Errorf("%+v: tried %v, report %+v", c, f.tried, report)
 			}
 		})
-	}
-}
-
-func TestInterruptedRollbackOfSystemGroupIsRecorded(t *testing.T) {
-	for last, want := range map[uint64][]uint64{70: nil, 2*replica.RollbackIndexJump + 70: {2 * replica.RollbackIndexJump}} {
-		f := &fakeSources{}
-		f.status.Groups = []raftgroup.GroupStatus{{Leader: id.Drive{1}, Last: last}}
-		var recorded []uint64
-		r := New(Config{
-			Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
-			ResetStartTokens: func(context.Context) error { return nil },
-			RecordRollback:   func(_ context.Context, since uint64) error { recorded = append(recorded, since); return nil },
-		})
-		if _, err := r.Revive(t.Context(), id.Cluster{}.String()+"-00"); err != nil || !slices.Equal(recorded, want) {
-			t.Errorf("last index %d: recorded %v, want %v; error %v", last, recorded, want, err)
-		}
 	}
 }
 
@@ -149,7 +131,6 @@ func TestRecoveryDoesNotGiveUpOnDamagedDrive(t *testing.T) {
 			f.status = raftgroup.Status{Groups: make([]raftgroup.GroupStatus, 1), Drives: []raftgroup.DriveStatus{{Drive: id.Drive{1}}}}
 			r := New(Config{
 				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler),
-				ResetStartTokens: func(context.Context) error { return nil }, RecordRollback: func(context.Context, uint64) error { return nil },
 			})
 			report, _ := r.FindLosses(t.Context())
 			if delay == 0 {

@@ -22,7 +22,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/wait"
-	"holdfast/meta"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
@@ -30,24 +30,18 @@ import (
 // Groups provides access to the cluster's metadata groups, wherever their replicas are.
 type Groups interface {
 	Status(ctx context.Context) raftgroup.Status
-	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
+	Restore(ctx context.Context, request replica.RestoreRequest) error
 }
 
 // Config configures a Reviver.
 type Config struct {
 	Cluster id.Cluster
 	Groups  Groups
-	// Sources, if set, provides the stored copies of the groups. It requires RecordRollback, which
-	// must call cluster.RecordRollback.
-	Sources        Sources
-	RecordRollback func(ctx context.Context, unlessSince uint64) error
+	// Sources, if set, provides the stored copies of the groups.
+	Sources Sources
 	// View returns the current view of the cluster, which may be incomplete.
-	View func() *cluster.View
-	// ResetStartTokens makes the system group accept drives that were started after its recovered
-	// state was written. The start tokens on such drives are newer than the tokens that the group
-	// has recorded.
-	ResetStartTokens func(ctx context.Context) error
-	Logger           *slog.Logger
+	View   func() *cluster.View
+	Logger *slog.Logger
 }
 
 // Reviver detects groups that have lost their quorum and recovers them.
@@ -92,12 +86,6 @@ type LossReport struct {
 	status  raftgroup.Status
 	online  []id.Drive
 	sources []replica.Source
-
-	// forced lists the replicas that already vote on behalf of lost members. Their status does not
-	// show whether this setting has been persisted. forcedLeaders lists the forced replicas that
-	// lead their group. forcedCandidates lists the forced replicas whose group is still electing a
-	// leader.
-	forced, forcedLeaders, forcedCandidates []LostGroup
 }
 
 // lostGroup returns the entry of a group in l.Lost, or nil if the group is not lost.
@@ -118,8 +106,8 @@ type LostGroup struct {
 	From id.Drive `json:"from,omitzero"`
 	// Standbys is the number of standbys that are online with intact state.
 	Standbys int `json:"standbys,omitempty"`
-	// FromStandby is set if the replica on From is a standby. In that case, LastChange is the time
-	// of the last change that the standby stored, if known. Later changes are lost, even if they
+	// FromStandby is set if the replica on From is a standby. LastChange is the time
+	// of the last change that the replica stored, if known. Later changes are lost, even if they
 	// were acknowledged.
 	FromStandby bool      `json:"from_standby,omitempty"`
 	LastChange  time.Time `json:"last_change,omitzero"`
@@ -143,8 +131,8 @@ type MissingDrive struct {
 
 const (
 	// electionTimeout is how long to wait for a group to elect a leader without intervention.
-	// reviveTimeout is how long to wait for an election after the group has been recovered.
-	electionTimeout, reviveTimeout = 10 * time.Second, 30 * time.Second
+	// reviveTimeout is how long a forced quorum may take, including its retries.
+	electionTimeout, reviveTimeout = 10 * time.Second, 5 * time.Minute
 	pollInterval                   = 500 * time.Millisecond
 	// summaryCacheTTL is how long MissingDrivesSummary caches its result.
 	summaryCacheTTL = 2 * time.Second
@@ -206,17 +194,6 @@ func (r *Reviver) assessGroups(ctx context.Context) *LossReport {
 			l.Leaderless++
 		}
 		g, lost := detectQuorumLoss(&st.Groups[i])
-		for _, one := range st.Groups[i].Replicas {
-			if len(one.VotesFor) == 0 {
-				continue
-			}
-			f := LostGroup{Number: st.Groups[i].Group, From: one.Drive, Gone: one.VotesFor}
-			if l.forced = append(l.forced, f); one.Drive == st.Groups[i].Leader {
-				l.forcedLeaders = append(l.forcedLeaders, f)
-			} else if st.Groups[i].Leader.IsZero() && !lost {
-				l.forcedCandidates = append(l.forcedCandidates, f)
-			}
-		}
 		if !lost {
 			continue
 		}
@@ -252,7 +229,7 @@ func detectQuorumLoss(g *raftgroup.GroupStatus) (LostGroup, bool) {
 			return LostGroup{}, false
 		}
 		if one.Failed == "" { // a replica can vote even without its state
-			vote = append(append(vote, one.Drive), one.VotesFor...)
+			vote = append(vote, one.Drive)
 		}
 		switch {
 		case !one.HasState():
@@ -270,24 +247,19 @@ func detectQuorumLoss(g *raftgroup.GroupStatus) (LostGroup, bool) {
 	}
 	for _, one := range g.Replicas {
 		// This replica denies its vote to the best candidate, and cannot use that candidate's state.
-		if one.Stateless && one.First > best.Last+1 {
+		if one.Stateless && one.First > best.Last+1 || !shareHistory(one.History, best.History) {
 			vote = slices.DeleteFunc(vote, func(d id.Drive) bool { return d == one.Drive })
 		}
 	}
 	if left == 0 && standbys > 0 { // a voter without state cannot lead, and a standby cannot campaign
 		vote = nil
 	}
-	if g.CanElect(best.Voters, vote) {
+	// The voters have gone back in time, and refuse to lead.
+	outdated := best.Outdated || isStandby(&best) && slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Outdated })
+	if !outdated && g.CanElect(best.Voters, vote) {
 		return LostGroup{}, false
 	}
 	gone := slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return slices.Contains(vote, d) })
-	// Other replicas may refuse to vote if they have a gap in their log. If the election needs
-	// their votes, abandon those replicas too. They are then rebuilt from the best replica.
-	blocks := func(d id.Drive) bool { return d != best.Drive && g.HasGap(d) }
-	if !raftgroup.HasQuorum(best.Voters, slices.DeleteFunc(slices.Clone(best.Voters), blocks)) {
-		gone = append(gone, slices.DeleteFunc(slices.Clone(best.Voters), func(d id.Drive) bool { return !blocks(d) })...)
-	}
-	// An absent standby may have entries that the recovered group overwrites, so it must not rejoin.
 	for _, d := range best.Standbys {
 		if !slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Drive == d && r.HasState() }) {
 			gone = append(gone, d)
@@ -299,12 +271,21 @@ func detectQuorumLoss(g *raftgroup.GroupStatus) (LostGroup, bool) {
 	}, true
 }
 
+// shareHistory reports whether two replicas accept each other's messages. A history is nil if unknown.
+func shareHistory(a, b *history.History) bool {
+	return a == nil || b == nil || history.Judge(&history.Claim{History: *a}, &history.Claim{History: *b}) == history.Cooperate
+}
+
 func isStandby(r *raftgroup.ReplicaStatus) bool { return slices.Contains(r.Standbys, r.Drive) }
 
 // isBetterSource reports whether a group should be recovered from a rather than from b. It prefers
-// the newer log, then a voter, and breaks the remaining ties deterministically.
+// the later recovery, then the newer log, then a voter, and breaks the remaining ties deterministically.
 func isBetterSource(a, b *raftgroup.ReplicaStatus) bool {
 	switch {
+	case a.History != nil && b.History != nil && history.CompareRecoveries(a.History, b.History) != 0:
+		return history.CompareRecoveries(a.History, b.History) > 0
+	case b.RaftID != 0 && a.Outdated != b.Outdated && a.Last != b.Last: // an outdated replica can have a higher term
+		return a.Last > b.Last
 	case a.NewerThan(b) || b.NewerThan(a):
 		return a.NewerThan(b)
 	case isStandby(a) != isStandby(b):
@@ -366,7 +347,7 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 		return lost, err
 	}
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
-		return r.recoverGroups(ctx, nil)
+		return r.startRestore(ctx, lost)
 	}
 	if lost.Code == "" && len(lost.Damaged) > 0 {
 		return nil, errDamagedDrives
@@ -385,41 +366,16 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	if current.Code == "" && len(current.Damaged) > 0 {
 		return nil, errDamagedDrives
 	}
-	confirmed, err := verifyPlanUnchanged(lost.Lost, current.Lost)
-	if err != nil {
+	if err := verifyPlanUnchanged(lost.Lost, current.Lost); err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(confirmed, func(g LostGroup) bool { return g.Restore != nil }) {
-		return r.startRestore(ctx, confirmed)
+	if slices.ContainsFunc(current.Lost, discardsChanges) && slices.ContainsFunc(current.status.Drives, func(d raftgroup.DriveStatus) bool { return !d.Histories }) {
+		return nil, errOldNodes
 	}
-	return r.recoverGroups(ctx, confirmed)
+	return r.startRestore(ctx, current)
 }
 
-// recoverGroups forces a quorum in the groups that the operator confirmed. It waits until every
-// forced quorum is durable, including any from earlier attempts.
-func (r *Reviver) recoverGroups(ctx context.Context, confirmed []LostGroup) (*LossReport, error) {
-	stored := map[uint32]bool{}
-	for end, tokensReset := time.Now().Add(reviveTimeout), false; ; {
-		now := r.assessGroups(ctx)
-		system := now.lostGroup(meta.SystemGroup) != nil
-		var resetErr error
-		if !tokensReset && !system {
-			resetErr = r.resumeSystemGroup(ctx, &now.status.Groups[meta.SystemGroup])
-			tokensReset = resetErr == nil
-		}
-		pending, err := r.forceQuorums(ctx, confirmed, now, stored)
-		over, done := time.Now().After(end), !pending && (tokensReset || system)
-		if done && (over || now.Leaderless == len(now.Lost)) {
-			return now, err
-		}
-		if over {
-			return now, kind.New(kind.Timeout, "timed out waiting for metadata groups to recover (try again): %v", cmp.Or(err, resetErr, errNoElection))
-		}
-		if err := wait.Sleep(ctx, pollInterval); err != nil {
-			return now, err
-		}
-	}
-}
+var errOldNodes = kind.New(kind.InvalidArgument, "some nodes run release 0.5.0 or older, which cannot read the record of a recovery; upgrade all surviving nodes first")
 
 var errNoElection = errors.New("leader elections have not finished")
 
@@ -427,45 +383,14 @@ var errDamagedDrives = kind.New(kind.InvalidArgument, "drives with damaged metad
 
 var errCodeMismatch = kind.New(kind.InvalidArgument, "the confirmation code does not match the drives that are missing now; run \"holdfast admin revive\" without --confirm to get a new code")
 
-// verifyPlanUnchanged returns the groups that are still lost. It fails if a group's recovery plan
+// verifyPlanUnchanged fails if a group's recovery plan
 // has changed since it was shown to the operator. In that case a drive may have come back with
 // newer data.
-func verifyPlanUnchanged(shown, current []LostGroup) ([]LostGroup, error) {
+func verifyPlanUnchanged(shown, current []LostGroup) error {
 	for i := range current {
 		if !slices.ContainsFunc(shown, func(g LostGroup) bool { return g.planKey() == current[i].planKey() }) {
-			return nil, errCodeMismatch
+			return errCodeMismatch
 		}
 	}
-	return current, nil
-}
-
-// forceQuorums calls ForceQuorum for each group that is still lost, so that the group's best
-// replica votes on behalf of the abandoned replicas. It reports whether any group still needed
-// work.
-//
-// The stored map tracks the groups for which the last call succeeded. A call that took effect but
-// returned an error is repeated, because its effect may not be durable.
-//
-// If an earlier recovery attempt already forced a replica, the call is not repeated until that
-// replica is the leader. At that point the call only flushes the decision to disk. Until then, the
-// group counts as pending.
-func (r *Reviver) forceQuorums(ctx context.Context, confirmed []LostGroup, current *LossReport, stored map[uint32]bool) (pending bool, lastErr error) {
-	pending = slices.ContainsFunc(current.forcedCandidates, func(g LostGroup) bool { return !stored[g.Number] })
-	earlier := slices.DeleteFunc(slices.Clone(current.forcedLeaders), func(g LostGroup) bool {
-		return slices.ContainsFunc(confirmed, func(c LostGroup) bool { return c.Number == g.Number })
-	})
-	for _, g := range slices.Concat(confirmed, earlier) {
-		lost := current.lostGroup(g.Number) != nil
-		forced := slices.ContainsFunc(current.forced, func(n LostGroup) bool { return n.Number == g.Number && n.From == g.From })
-		if g.From.IsZero() || !lost && (!forced || stored[g.Number]) {
-			continue
-		}
-		pending = true
-		err := r.cfg.Groups.ForceQuorum(ctx, g.Number, g.From, g.Gone)
-		if stored[g.Number] = err == nil || kind.Is(err, kind.Conflict); !stored[g.Number] {
-			lastErr = fmt.Errorf("group %d: %w", g.Number, err)
-			r.cfg.Logger.Warn("cannot force a quorum in a metadata group; will retry", "group", g.Number, "drive", g.From, "error", err)
-		}
-	}
-	return pending, lastErr
+	return nil
 }

@@ -2,8 +2,9 @@ package revive
 
 import (
 	"context"
+	"errors"
 	"log/slog"
-	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 
@@ -13,11 +14,13 @@ import (
 	"holdfast/meta/replica"
 )
 
-// fakeGroups implements Groups. A group gets a leader after its quorum has been forced three times.
+// fakeGroups implements Groups. A group gets a leader at the third attempt to force its quorum.
 type fakeGroups struct {
 	status      raftgroup.Status
 	forcedFrom  map[uint32][]id.Drive
 	statusCalls int
+	oldRelease  bool
+	mu          sync.Mutex
 	change      func(look int) // optional hook that runs before each Status call
 }
 
@@ -25,14 +28,20 @@ func (g *fakeGroups) Status(context.Context) raftgroup.Status {
 	if g.statusCalls++; g.change != nil {
 		g.change(g.statusCalls)
 	}
+	for i := range g.status.Drives {
+		g.status.Drives[i].Histories = !g.oldRelease
+	}
 	return g.status
 }
 
-func (g *fakeGroups) ForceQuorum(_ context.Context, group uint32, drive id.Drive, _ []id.Drive) error {
-	g.forcedFrom[group] = append(g.forcedFrom[group], drive)
-	if len(g.forcedFrom[group]) > 2 { // simulate a slow election
-		g.status.Groups[group].Leader = drive
+func (g *fakeGroups) Restore(_ context.Context, request replica.RestoreRequest) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	group, drive := request.Source.Group, request.Source.Drive
+	if g.forcedFrom[group] = append(g.forcedFrom[group], drive); len(g.forcedFrom[group]) < 3 {
+		return replica.ErrOverloaded
 	}
+	g.status.Groups[group].Leader = drive
 	return nil
 }
 
@@ -59,7 +68,8 @@ func TestReviveUsesOneReplicaPerLostGroup(t *testing.T) {
 		},
 	}}
 	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return nil }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		r := New(Config{Cluster: id.Cluster{1}, Groups: g, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		defer r.Close()
 		l, err := r.FindLosses(t.Context())
 		if err != nil || len(l.Lost) != 3 || l.Lost[0].Number != 2 || l.Lost[1].Number != 3 || l.Lost[2].Number != 5 || len(l.Missing) != 3 {
 			t.Errorf("%+v, %v", l, err)
@@ -74,6 +84,11 @@ func TestReviveUsesOneReplicaPerLostGroup(t *testing.T) {
 		if _, err := r.Revive(t.Context(), ""); err == nil {
 			t.Error("Revive succeeded without a code")
 		}
+		g.oldRelease = true
+		if _, err := r.Revive(t.Context(), l.Code); !errors.Is(err, errOldNodes) {
+			t.Errorf("with an old node: %v", err)
+		}
+		g.oldRelease = false
 		l, err = r.Revive(t.Context(), l.Code)
 		if err != nil || len(l.Lost) != 1 || l.Lost[0].Number != 5 {
 			t.Errorf("%+v, %v", l, err)
@@ -109,7 +124,7 @@ func TestReviveAbortsIfDriveReturns(t *testing.T) {
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return nil }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		r := New(Config{Cluster: id.Cluster{1}, Groups: g, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
 		l, err := r.FindLosses(t.Context())
 		if err != nil {
 			t.Fatal(err)
@@ -122,26 +137,6 @@ func TestReviveAbortsIfDriveReturns(t *testing.T) {
 		}
 		if _, err := r.Revive(t.Context(), l.Code); err != nil || len(g.forcedFrom[0]) == 0 || g.forcedFrom[0][0] != b {
 			t.Errorf("second attempt: got error %v, recovered groups %v", err, g.forcedFrom)
-		}
-	})
-}
-
-// TestReviveTimeoutIncludesCause covers the case where all groups recover but ResetStartTokens
-// keeps failing.
-func TestReviveTimeoutIncludesCause(t *testing.T) {
-	a := id.Drive{1}
-	g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: raftgroup.Status{
-		Drives: []raftgroup.DriveStatus{{Drive: a}},
-		Groups: []raftgroup.GroupStatus{{Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Last: 1, LastTerm: 1, Voters: []id.Drive{a, {8}, {9}}}}}},
-	}}
-	synctest.Test(t, func(t *testing.T) {
-		r := New(Config{Cluster: id.Cluster{1}, Groups: g, ResetStartTokens: func(context.Context) error { return replica.ErrOverloaded }, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
-		l, err := r.FindLosses(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err = r.Revive(t.Context(), l.Code); err == nil || !strings.Contains(err.Error(), replica.ErrOverloaded.Error()) {
-			t.Errorf("the error is: %v", err)
 		}
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
@@ -38,6 +39,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 	slices.SortFunc(sources, func(a, b replica.Source) int { return strings.Compare(a.Key(), b.Key()) })
 	for _, s := range sources {
 		if s.Error != "" && (s.Index == 0 || report.lostGroup(s.Group) != nil) {
+			s.History = nil
 			report.Unusable = append(report.Unusable, s)
 		}
 	}
@@ -48,6 +50,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 		if plan == nil || plan.Rollback && len(unsearched) > 0 { // an unsearched drive may have a newer copy
 			continue
 		}
+		plan.Source.History = nil
 		*g = LostGroup{Number: g.Number, Replicas: len(plan.Source.Voters), Left: g.Left, Standbys: g.Standbys, Restore: plan, Gone: []id.Drive{}}
 		if !plan.Rollback {
 			continue
@@ -81,19 +84,14 @@ func chooseRestore(g *raftgroup.GroupStatus, survivor id.Drive, sources []replic
 		if strings.Contains(one.Failed, fsm.ErrUnsupportedLevel.Error()) { // a newer release can run this replica
 			return nil
 		}
-		request.MaxRaftID, request.MaxTerm = max(request.MaxRaftID, one.RaftID), max(request.MaxTerm, one.Term)
-		request.MaxIndex = max(request.MaxIndex, one.Last)
 		if one.Drive == survivor && one.HasState() {
-			running.term, running.index = one.LastTerm, one.Last
+			running.term, running.index, running.Source.History = one.LastTerm, one.Last, one.History
 		}
 	}
 	sources = slices.DeleteFunc(slices.Clone(sources), func(s replica.Source) bool { return s.Group != g.Group })
-	for _, s := range sources {
-		request.MaxTerm, request.MaxIndex = max(request.MaxTerm, s.Term), max(request.MaxIndex, s.Index)
-	}
 	var plans []*Restore
 	for _, s := range sources {
-		if request.Source = s; s.Error != "" {
+		if request.Source = s; s.Error != "" || s.Kind == replica.KeptReplica && !mayReinstate(&s, &running.Source, sources) {
 			continue
 		}
 		if !slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Drive == s.Drive && isIntactMember(&r) }) {
@@ -114,6 +112,16 @@ func chooseRestore(g *raftgroup.GroupStatus, survivor id.Drive, sources []replic
 	return slices.MaxFunc(plans, comparePlans)
 }
 
+// mayReinstate reports whether a group may return to the history of a kept replica. That is the case
+// only if no usable copy of the history that replaced it remains.
+func mayReinstate(kept, running *replica.Source, sources []replica.Source) bool {
+	replaced := func(s replica.Source) bool {
+		return s.Kind != replica.KeptReplica && s.Error == "" && s.History != nil &&
+			(history.Diverged(kept.History, s.History) || history.CompareRecoveries(s.History, kept.History) > 0)
+	}
+	return !replaced(*running) && !slices.ContainsFunc(sources, replaced)
+}
+
 func isIntactMember(r *raftgroup.ReplicaStatus) bool {
 	return r.HasState() && (slices.Contains(r.Voters, r.Drive) || isStandby(r))
 }
@@ -123,7 +131,11 @@ func logContinuesFrom(r *raftgroup.ReplicaStatus, s *replica.Source) bool {
 }
 
 func compareReach(a, b *Restore) int {
-	return cmp.Or(cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
+	recovered := 0
+	if x, y := a.Source.History, b.Source.History; x != nil && y != nil {
+		recovered = history.CompareRecoveries(x, y)
+	}
+	return cmp.Or(recovered, cmp.Compare(a.term, b.term), cmp.Compare(a.index, b.index))
 }
 
 // comparePlans returns a positive number if a is better than b. A backup is the last choice among

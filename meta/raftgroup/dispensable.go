@@ -50,7 +50,7 @@ func (g *GroupStatus) hasQuorumWithout(drive id.Drive, needState bool) bool {
 		}
 		voters++
 		hasState := slices.ContainsFunc(g.Replicas, func(r ReplicaStatus) bool { return r.RaftID == m.RaftID && r.HasState() })
-		if (m.Abandoned || m.Drive != drive && m.Active && !m.Lost) && (hasState || !needState) {
+		if m.Drive != drive && m.Active && !m.Lost && (hasState || !needState) {
 			usable++
 		}
 	}

@@ -48,8 +48,6 @@ type MemberStatus struct {
 	Uninformed bool
 	// Reconfiguring is set if the member is Uninformed only because of a membership change.
 	Reconfiguring bool
-	// Abandoned is set if an operator declared the member lost in a forced quorum recovery.
-	Abandoned bool
 	// Standby is set if the member is a standby. A standby has stored every committed command that
 	// is older than Lag. Until the standby first catches up with this leader, Lag is the time since
 	// the leader started to track it.
@@ -111,14 +109,16 @@ type ReplicaStatus struct {
 	LastTerm    uint64     // term of the last entry
 	Stateless   bool       // whether the replica has a log but no state
 	Voters      []id.Drive // drives of the voters in the replica's configuration
-	VotesFor    []id.Drive // drives of the lost members on whose behalf the replica votes
 	Gap         bool       // whether the log has a gap, which restricts voting; see gap.go
 	Failed      string     // the error that stopped the replica, if any
 	// Standbys lists the drives of the standbys in the replica's configuration.
 	Standbys []id.Drive `json:",omitempty"`
-	// LastChange is the time of the last command in the log. It is set only for a standby that
-	// knows no leader.
-	LastChange time.Time `json:",omitzero"`
+	// LastChange is the time of the last command in the log. LastChange and History are set only if
+	// the replica has no leader.
+	LastChange time.Time        `json:",omitzero"`
+	History    *history.History `json:",omitempty"`
+	// Outdated is set if a quorum would elect the replica, although it lacks committed entries.
+	Outdated bool `json:",omitempty"`
 	// Receiving is set while a stateless replica receives or installs a snapshot. Mismatched lists
 	// the indexes of the snapshots from which its log did not continue.
 	Receiving  bool     `json:",omitempty"`

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/zeebo/xxh3"
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -41,6 +42,7 @@ type EntryRef struct {
 	Term   uint64
 	Offset uint32
 	Size   uint32
+	sum    uint32 // see Storage.Checksum
 	Type   uint8
 }
 
@@ -71,6 +73,9 @@ func (s *Storage) Append(entries []*pb.Entry) error {
 	for _, e := range entries {
 		size := len(e.GetData())
 		s.Refs = append(s.Refs, EntryRef{Term: e.GetTerm(), Size: uint32(size), Type: uint8(e.GetType())})
+		if size > 0 {
+			s.Refs[len(s.Refs)-1].sum = uint32(xxh3.Hash(e.GetData()))
+		}
 		s.cache = append(s.cache, e)
 		s.cacheBytes += size
 		s.Appended += int64(size)
@@ -281,4 +286,13 @@ func (s *Storage) LastID() history.EntryID {
 func (s *Storage) ContinuesFrom(committed history.EntryID) bool {
 	term, err := s.Term(committed.Index)
 	return err == nil && (term == committed.Term || term == 0)
+}
+
+// Checksum returns the checksum of an entry's data. It returns 0 if the entry is not in the log, is
+// empty, or was not loaded when the log was opened.
+func (s *Storage) Checksum(e history.EntryID) uint32 {
+	if !s.hasEntry(e) {
+		return 0
+	}
+	return s.Ref(e.Index).sum
 }

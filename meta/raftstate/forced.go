@@ -9,16 +9,16 @@ import (
 	"holdfast/meta/raftgroup"
 )
 
-// keyForced is the key prefix of the KV record that lists lost members; see doc.go. After a forced
-// quorum recovery, the surviving replica votes on behalf of these members. Raft IDs are never
+// keyForced is the key prefix of the KV record that lists lost members; see doc.go. Only releases up
+// to 0.5.0 write it, after a forced quorum recovery. Raft IDs are never
 // reused, so stale entries in the list are harmless.
 const keyForced = "rf"
 
-func ForcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
+func forcedKey(group uint32) []byte { return binary.BigEndian.AppendUint32([]byte(keyForced), group) }
 
 // loadLostMembers returns the members on whose behalf a replica votes, or nil if there are none.
 func loadLostMembers(kv fsm.Reader, group uint32, st *State) (map[uint64]bool, error) {
-	record, err := kv.Get(ForcedKey(group))
+	record, err := kv.Get(forcedKey(group))
 	if err != nil || record == nil {
 		return nil, err
 	}

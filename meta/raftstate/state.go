@@ -21,11 +21,11 @@ const (
 	RangePrefixLen = 1 + 8
 )
 
-func ConfigKey(group uint32) []byte {
+func configKey(group uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte(keyConfig), group)
 }
 
-func AppliedKey(group uint32) []byte {
+func appliedKey(group uint32) []byte {
 	return binary.BigEndian.AppendUint32([]byte(keyApplied), group)
 }
 
@@ -58,7 +58,7 @@ func (st *State) History() history.History {
 
 // Delete deletes the state record of a group's replica, which leaves its range orphaned.
 func Delete(s fsm.Store, group uint32) error {
-	return cmp.Or(s.Delete(ConfigKey(group)), s.Delete(AppliedKey(group)), s.Delete(ForcedKey(group)))
+	return cmp.Or(s.Delete(configKey(group)), s.Delete(appliedKey(group)), s.Delete(forcedKey(group)))
 }
 
 // SaveConfig stores all of st except the applied entry.
@@ -66,14 +66,17 @@ func SaveConfig(s fsm.Store, group uint32, st State) error {
 	v := binary.LittleEndian.AppendUint64(nil, st.RangeID)
 	v = binary.LittleEndian.AppendUint64(v, st.RaftID)
 	v = binary.LittleEndian.AppendUint64(v, st.Installed)
-	return s.Set(ConfigKey(group), append(v, st.Config.Encode()...))
+	return s.Set(configKey(group), append(v, st.Config.Encode()...))
 }
 
 // SaveApplied stores the last entry that a replica has applied.
-func SaveApplied(s fsm.Store, group uint32, raftID uint64, applied history.EntryID) error {
-	v := binary.LittleEndian.AppendUint64(make([]byte, 0, 24), raftID)
+func SaveApplied(s fsm.Store, group uint32, raftID uint64, applied history.EntryID, lastChange time.Time) error {
+	v := binary.LittleEndian.AppendUint64(make([]byte, 0, 32), raftID)
 	v = binary.LittleEndian.AppendUint64(v, applied.Index)
-	return s.Set(AppliedKey(group), binary.LittleEndian.AppendUint64(v, applied.Term))
+	if v = binary.LittleEndian.AppendUint64(v, applied.Term); !lastChange.IsZero() {
+		v = binary.LittleEndian.AppendUint64(v, uint64(lastChange.UnixMilli()))
+	}
+	return s.Set(appliedKey(group), v)
 }
 
 // Save stores the state record of a group's replica.
@@ -81,12 +84,12 @@ func Save(s fsm.Store, group uint32, st State) error {
 	if err := SaveConfig(s, group, st); err != nil {
 		return err
 	}
-	return SaveApplied(s, group, st.RaftID, st.Applied)
+	return SaveApplied(s, group, st.RaftID, st.Applied, st.LastChange)
 }
 
 // Load reads the state of a group's replica from the KV. It returns nil if there is none.
 func Load(r fsm.Reader, group uint32) (*State, error) {
-	v, err := r.Get(ConfigKey(group))
+	v, err := r.Get(configKey(group))
 	if err != nil || v == nil {
 		return nil, err
 	}
@@ -98,12 +101,15 @@ func Load(r fsm.Reader, group uint32) (*State, error) {
 	if st.Config, err = raftgroup.DecodeConfig(v[d.Off:]); err != nil {
 		return nil, fmt.Errorf("replica: read state of group %d: %w", group, err)
 	}
-	if v, err = r.Get(AppliedKey(group)); err != nil {
+	if v, err = r.Get(appliedKey(group)); err != nil {
 		return nil, err
 	}
 	d = fields.Reader{Buf: v}
 	raftID := d.Uint64()
 	st.Applied = history.EntryID{Index: d.Uint64(), Term: d.Uint64()}
+	if d.More() {
+		st.LastChange = time.UnixMilli(int64(d.Uint64())).UTC()
+	}
 	if d.Bad || raftID != st.RaftID {
 		return nil, fmt.Errorf("replica: applied index of group %d is missing or belongs to another replica", group)
 	}

@@ -130,7 +130,7 @@ func (l *loop) respondAfterBatch(b *appendBatch, r *replica, m *pb.Message) {
 		return
 	}
 	if drive, ok := r.memberDrive(m.GetTo()); ok {
-		b.remote.add(Message{Group: r.group, From: l.drive.ID, To: drive, Raft: m})
+		b.remote.add(r.stamped(Message{Group: r.group, From: l.drive.ID, To: drive, Raft: m}))
 	}
 }
 
@@ -169,9 +169,7 @@ func (l *loop) deliverResponse(r *replica, m *pb.Message) {
 	if r.shouldDropDuringGap(m) {
 		return
 	}
-	l.duplicateForLostMembers(r, m)
-	_ = r.node.Step(m)
-	l.markDirty(r)
+	l.step(r, m)
 }
 
 // currentBatch returns the batch that is being filled, and starts a new one if necessary.

@@ -6,6 +6,7 @@ import (
 	"math"
 	"runtime/debug"
 	"sync"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -43,8 +44,6 @@ type applyJob struct {
 	install   *installJob
 	drop      bool         // delete the replica from the KV
 	write     func() error // any other change to the KV
-	forced    []byte       // encoded list of lost members to store; see saveLostMembers
-	flushed   chan<- error // if not nil, receives the result of flushing the forced record
 
 	next   int // position in entries of the first unapplied entry
 	failed error
@@ -111,7 +110,7 @@ func (a *applier) run() {
 
 // needsOwnTxn reports whether the job cannot share a transaction with other jobs.
 func (j *applyJob) needsOwnTxn() bool {
-	return j.install != nil || j.drop || j.write != nil || j.forced != nil
+	return j.install != nil || j.drop || j.write != nil
 }
 
 // abandonJobs fails the proposals of jobs that will not be applied. The proposers receive an
@@ -140,8 +139,6 @@ func (a *applier) runJobs(jobs []applyJob) (err error) {
 			err = a.deleteState(j.r)
 		case j.write != nil:
 			err = j.write()
-		case j.forced != nil:
-			err = a.storeLostMembers(j)
 		case j.install != nil:
 			err = a.installRange(j)
 		default:
@@ -227,7 +224,7 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 			n++
 		}
 		last := j.entries[k-1]
-		if err := raftstate.SaveApplied(txn, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}); err != nil {
+		if err := raftstate.SaveApplied(txn, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}, j.r.lastChange); err != nil {
 			if errors.Is(err, raftstate.ErrTxnTooBig) && n > 1 {
 				return n - 1, err
 			}
@@ -281,16 +278,12 @@ func (a *applier) applyEntry(s *raftstate.RangeStore, j *applyJob, e *pb.Entry) 
 			err = fmt.Errorf("%w: the state machine panicked: %v\n%s", fsm.ErrCorrupt, p, debug.Stack())
 		}
 	}()
-	if e.GetType() != pb.EntryNormal {
-		c := j.configs[e.GetIndex()]
-		if c == nil {
-			return nil, nil
-		}
+	if c := j.configs[e.GetIndex()]; c != nil { // a membership change, or the empty first entry of a term
 		return &metapb.Result{}, raftstate.SaveConfig(s.Txn, j.r.group, raftstate.State{
 			RaftID: j.r.id, RangeID: j.r.rangeID.Load(), Installed: j.r.installed, Config: c,
 		})
 	}
-	if len(e.GetData()) == 0 {
+	if e.GetType() != pb.EntryNormal || len(e.GetData()) == 0 {
 		return nil, nil
 	}
 	c, err := a.l.host.commands.Get(j.r.group, e)
@@ -302,6 +295,9 @@ func (a *applier) applyEntry(s *raftstate.RangeStore, j *applyJob, e *pb.Entry) 
 		a.shared.Publish(c, e.GetData())
 		j.r.deleted.Observe(c.Cmd, res)
 		a.sampleDeletion(j.r, c.Cmd)
+		if c.Cmd.NowMs > 0 {
+			j.r.lastChange = time.UnixMilli(c.Cmd.NowMs).UTC()
+		}
 	}
 	return res, err
 }

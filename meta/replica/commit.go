@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/raftlog"
 )
@@ -18,19 +19,9 @@ func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 		l.skipApply(r, m)
 		return
 	}
-	j := applyJob{r: r, entries: m.GetEntries(), responses: m.GetResponses()}
-	l.finishDiskLagSample(r, j.entries)
-	for _, e := range j.entries {
-		if e.GetType() == pb.EntryNormal {
-			continue
-		}
-		if c := l.applyConfChange(r, e); c != nil {
-			if j.configs == nil {
-				j.configs = make(map[uint64]*raftgroup.Config)
-			}
-			j.configs[e.GetIndex()] = c
-		}
-	}
+	l.finishDiskLagSample(r, m.GetEntries())
+	j := l.newApplyJob(r, m.GetEntries())
+	j.responses = m.GetResponses()
 	j.proposals = r.takeProposals(j.entries)
 	if r.isLeader() || j.configs != nil || j.proposals != nil {
 		l.applyNow(j)
@@ -41,6 +32,28 @@ func (l *loop) onStorageApply(r *replica, m *pb.Message) {
 	if l.deferred.bytes > maxDeferredApplyBytes {
 		l.flushDeferredJobs()
 	}
+}
+
+// newApplyJob returns the job that applies the next entries of r, and updates r.config to reflect them.
+func (l *loop) newApplyJob(r *replica, entries []*pb.Entry) applyJob {
+	j := applyJob{r: r, entries: entries}
+	for _, e := range entries {
+		before, h := r.config, history.History{Lineage: r.config.Lineage, Last: r.scheduled}
+		if r.scheduled = (history.EntryID{Index: e.GetIndex(), Term: e.GetTerm()}); h.Advance(r.scheduled) {
+			r.config = new(*r.config)
+			r.config.Lineage = h.Lineage
+		}
+		if e.GetType() != pb.EntryNormal {
+			l.applyConfChange(r, e)
+		}
+		if r.config != before {
+			if j.configs == nil {
+				j.configs = make(map[uint64]*raftgroup.Config)
+			}
+			j.configs[e.GetIndex()] = r.config
+		}
+	}
+	return j
 }
 
 // deferredJobs collects the apply jobs of followers. No client waits for these jobs, so they run in
@@ -72,27 +85,27 @@ func (l *loop) applyNow(j applyJob) {
 	l.apply.push(j)
 }
 
-// applyConfChange applies a committed configuration change to Raft and returns the new
-// configuration. It returns nil if the change is invalid. Every replica makes the same decision.
-func (l *loop) applyConfChange(r *replica, e *pb.Entry) *raftgroup.Config {
+// applyConfChange applies a committed configuration change to Raft and to r.config, unless the change
+// is invalid. Every replica makes the same decision.
+func (l *loop) applyConfChange(r *replica, e *pb.Entry) {
 	cc := &pb.ConfChangeV2{}
 	if e.GetType() != pb.EntryConfChangeV2 || proto.Unmarshal(e.GetData(), cc) != nil {
-		return nil
+		return
 	}
 	addedMember, standby := raftgroup.CutStandbyMark(cc.GetContext())
 	added, err := raftgroup.DecodeAddedMember(addedMember)
 	if err != nil {
-		return nil
+		return
 	}
 	for raftID := range added {
 		if raftID < r.config.Next {
-			return nil // two proposals chose the same ID, and the second is ignored
+			return // two proposals chose the same ID, and the second is ignored
 		}
 	}
 	for _, c := range cc.GetChanges() {
 		if t := c.GetType(); t != pb.ConfChangeRemoveNode && !r.config.IsMember(c.GetNodeId()) {
 			if _, ok := added[c.GetNodeId()]; !ok {
-				return nil
+				return
 			}
 		}
 	}
@@ -102,13 +115,7 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) *raftgroup.Config {
 		r.config.MarkStandbys(cc.GetChanges())
 	}
 	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
-	if r.trackPlaceholders(old, added) {
-		// Store the list of lost members before the configuration, so that every placeholder in the
-		// stored configuration is also in the stored list.
-		l.saveLostMembers(r, nil)
-	}
 	r.onMembershipChange(old)
-	return r.config
 }
 
 // onApplied handles the result of an apply job.

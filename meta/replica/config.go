@@ -2,7 +2,6 @@ package replica
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -11,7 +10,6 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta/fsm"
-	"holdfast/meta/raftgroup"
 	"holdfast/meta/raftlog"
 	"holdfast/meta/raftstate"
 	"holdfast/proto/metapb"
@@ -53,9 +51,6 @@ type DriveHandle struct {
 	PrefixBytes func(prefix []byte) (low, high int64)
 	// IsVerified, if set, reports whether the whole KV has been read and found intact.
 	IsVerified func() bool
-	// GroupStatus, if set, returns the status of the groups on all hosts. AddDrive uses it to reject
-	// a drive with abandoned replicas.
-	GroupStatus func(context.Context) raftgroup.Status
 	// CatchUpLogBytes is the size to which the log may grow to retain the entries that a member
 	// needs after its snapshot. The limit rises above this value as the snapshot is copied (see
 	// loop.logSizeLimit). If the log exceeds the limit, the snapshot becomes useless and a new
@@ -100,6 +95,11 @@ type Config struct {
 	// IsDraining, if set, reports whether a drive is being drained and so should not lead any
 	// group.
 	IsDraining func(drive id.Drive) bool
+	// IsRemoved, if set, reports whether an operator has removed a drive from the cluster.
+	IsRemoved func(drive id.Drive) bool
+	// RandomTerms reports whether all nodes support random terms (see package history). By default,
+	// they do.
+	RandomTerms func() bool
 	// IsMetadata, if set, reports whether a drive is an online metadata drive.
 	IsMetadata func(drive id.Drive) bool
 	// IsFallback, if set, reports whether a drive is a data drive in a cluster that has metadata
@@ -161,6 +161,9 @@ func (c *Config) validate() error {
 			return fmt.Errorf("replica: duplicate drive %s", d.ID)
 		}
 		seen[d.ID] = true
+	}
+	if c.RandomTerms == nil {
+		c.RandomTerms = func() bool { return true }
 	}
 	c.HeartbeatTicks = cmp.Or(c.HeartbeatTicks, 5)
 	c.ElectionTicks = cmp.Or(c.ElectionTicks, 10)

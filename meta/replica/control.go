@@ -1,6 +1,9 @@
 package replica
 
-import "holdfast/internal/id"
+import (
+	"holdfast/internal/id"
+	"holdfast/meta/history"
+)
 
 // Control is a message that the replicas of a group exchange outside the Raft protocol. Control
 // messages never change the replicated state, so a lost message only causes a delay.
@@ -15,6 +18,8 @@ type Control struct {
 	Reason string
 	// Index and Term, in a StateOffer, identify the last entry that the sender has applied.
 	Index, Term uint64
+	// Claim is set in a ClaimRequest and a ClaimReport, which are addressed to a drive and have no raft IDs.
+	Claim *history.Claim
 }
 
 // ControlKind is the type of a Control message.
@@ -39,6 +44,10 @@ const (
 	StateRequest
 	// StateOffer offers the state of a standby to a voter, which may respond with a StateRequest.
 	StateOffer
+	// ClaimReport presents the sender's history; see admission.go. ClaimRequest also requests a
+	// ClaimReport in return.
+	ClaimReport
+	ClaimRequest
 )
 
 const (
@@ -110,7 +119,7 @@ func (l *loop) reportToLeader(r *replica) {
 	}
 	sendIf := func(is bool, kind ControlKind) {
 		if is {
-			l.out.add(Message{Group: r.group, From: l.drive.ID, To: drive, Control: &Control{Kind: kind, From: r.id, To: r.lead}})
+			l.send(Message{Group: r.group, From: l.drive.ID, To: drive, Control: &Control{Kind: kind, From: r.id, To: r.lead}})
 		}
 	}
 	sendIf(l.inVoteDelay() || l.tick < l.declined[l.drive.ID], LeadershipDecline)

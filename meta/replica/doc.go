@@ -78,6 +78,13 @@
 //     message is sent to the leader, which may be in another process (see Control). The replica
 //     must then be replaced by calling MoveReplica.
 //
+// # Histories
+//
+// Drives can be copied, restored from snapshots, or return after a recovery that abandoned them. A
+// replica therefore processes only messages from its own history (admission.go), and does not lead
+// while another replica is ahead of it (election.go). A replica of another history is stopped and
+// kept (kept.go). Package history defines the rules.
+//
 // # Snapshots
 //
 // The sender reads its range, applied index and configuration in one KV transaction, and streams

@@ -10,7 +10,6 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
-	"holdfast/meta/raftgroup"
 )
 
 // resignTicks is the maximum time that the removal of a drive waits for the leaders on that drive
@@ -19,10 +18,6 @@ const resignTicks = 5
 
 // ErrDriveBusy means that another goroutine is adding or removing the drive, and may still use it.
 var ErrDriveBusy = errors.New("replica: drive is being added or removed")
-
-// ErrAbandoned means that a drive was missing when an operator revived one of its groups. Its
-// replicas could form a second quorum with the replicas of other such drives.
-var ErrAbandoned = errors.New("the cluster was revived without this drive, so its metadata is obsolete")
 
 // slowReplayGrace is how long Open waits for the remaining logs after the last successful replay.
 const slowReplayGrace = 10 * time.Second
@@ -86,29 +81,7 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 	if err != nil {
 		return err
 	}
-	if d.GroupStatus != nil {
-		if status := d.GroupStatus(ctx); o.hasAbandonedReplica(&status) {
-			return errors.Join(ErrAbandoned, o.l.log.Close())
-		}
-	}
 	return h.startDrive(o)
-}
-
-// hasAbandonedReplica reports whether a group has been forced or rolled back without its replica on
-// this drive. It ignores replicas without state, which cannot become leaders.
-func (o *openedDrive) hasAbandonedReplica(status *raftgroup.Status) bool {
-	for group, old := range o.rec.Groups {
-		if int(group) >= len(status.Groups) || o.kv[group] == nil && (old.BaseTruncated || old.Storage.Base.Index > 1) {
-			continue
-		}
-		g := &status.Groups[group]
-		forced := slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return generation(r.Term) > generation(old.Hard.Term) })
-		member := slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.RaftID == old.RaftID && !m.Abandoned })
-		if forced && !member {
-			return true
-		}
-	}
-	return false
 }
 
 // startDrive starts the replicas of a drive on a running host.

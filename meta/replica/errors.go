@@ -18,6 +18,8 @@ var (
 	ErrOverloaded = kind.New(kind.Unavailable, "too many pending requests for the group")
 	// ErrClosed is returned if the host is closing or the drive is offline.
 	ErrClosed = errors.New("replica: closed")
+	// ErrOldCoordinator is returned if a node that stores no recovery records requests a recovery.
+	ErrOldCoordinator = kind.New(kind.InvalidArgument, "a node with release 0.5.0 or older cannot revive the metadata of a newer node; upgrade all surviving nodes first")
 	// ErrReadLost is returned if the leader changed while a read was pending. The read can be
 	// retried.
 	ErrReadLost = kind.New(kind.NotLeader, "the leader changed before the read was confirmed")

@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,8 +16,10 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/meta/fsm"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/raftlog"
+	"holdfast/meta/raftstate"
 )
 
 // SwapThenTransfer proposes to replace the voter on drive out with the learner on drive in. In the
@@ -115,7 +118,9 @@ func CheckSummary(summary []byte, replay func(raftlog.Replay) error) error {
 		if got.Storage.Base.Index < want.Storage.Base.Index || got.Storage.Last() != want.Storage.Last() {
 			return fmt.Errorf("group %d: entries from %d to %d, want %d to %d", group, got.Storage.Base.Index, got.Storage.Last(), want.Storage.Base.Index, want.Storage.Last())
 		}
-		if !slices.Equal(got.Storage.Refs, want.Storage.Refs[got.Storage.Base.Index-want.Storage.Base.Index:]) {
+		if !slices.EqualFunc(got.Storage.Refs, want.Storage.Refs[got.Storage.Base.Index-want.Storage.Base.Index:], func(a, b raftlog.EntryRef) bool {
+			return a.Pos == b.Pos && a.Term == b.Term && a.Offset == b.Offset && a.Size == b.Size && a.Type == b.Type
+		}) {
 			return fmt.Errorf("group %d: entry positions differ", group)
 		}
 	}
@@ -189,4 +194,22 @@ func (h *Host) Leaders() []id.Drive {
 // MarkStateInvalid makes the replica on drive behave as if it had failed to read its state.
 func (h *Host) MarkStateInvalid(group uint32, drive id.Drive) {
 	h.driveLoop(drive).runningReplica(group).lastReadFailure.Store(new(time.Now()))
+}
+
+// ForceQuorumAsOldRelease stores what release 0.5.0 stored when it forced a quorum on the replica of
+// group 1 on a drive. It takes effect at the next start.
+func (h *Host) ForceQuorumAsOldRelease(drive id.Drive, lost ...id.Drive) error {
+	l := h.driveLoop(drive)
+	return l.await(h.ctx, func(done func(error)) {
+		r := l.replicas[1]
+		record := binary.LittleEndian.AppendUint64(nil, r.id)
+		for _, d := range lost {
+			record = append(binary.LittleEndian.AppendUint64(record, r.config.VoterOnDrive(d)), 1)
+		}
+		r.enterTerm(r.hard.Term + history.TermsPerGeneration)
+		l.processAllReady(r)
+		l.storeDurably(func() error {
+			return raftstate.Update(l.drive.KV, func(txn raftstate.Txn) error { return txn.Set([]byte("rf\x00\x00\x00\x01"), record) })
+		}, func() { done(nil) })
+	})
 }

@@ -1,7 +1,6 @@
 package replica_test
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -10,13 +9,14 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/slowtest"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
 
-// Three of five replicas are permanently lost, and one survivor votes for them until they are
-// replaced. No acknowledged write may be lost, even if the lost replicas return.
+// Three of five replicas are permanently lost, and the group grows again from one survivor.
+// No acknowledged write may be lost, even if the lost replicas return.
 func TestForceQuorumAfterMajorityLoss(t *testing.T) {
 	slowtest.Integration(t)
 	for seed := range uint64(scaleForShort(30)) {
@@ -27,7 +27,7 @@ func TestForceQuorumAfterMajorityLoss(t *testing.T) {
 }
 
 func testForceQuorum(t *testing.T, seed uint64) {
-	s := newSim(t, seed, 9, 5, 1)
+	s := newHistorySim(t, seed, 9, 5)
 	s.putKeys(1, 30)
 	s.waitEqual(1) // entries that only the lost replicas had would not survive
 	var members, lost, left []int
@@ -60,28 +60,14 @@ func testForceQuorum(t *testing.T, seed uint64) {
 		}
 	}
 	s.putKeys(1, 40)
-	s.waitUntil("the lost members are reported", 30*time.Second, func() bool { return len(s.missingInGroup(1)) >= 3 })
 	if seed%3 == 0 { // bring back the lost replicas, which form a quorum of their own
 		for _, i := range lost {
 			s.start(i)
 		}
 		time.Sleep(time.Duration(s.intN(10_000)) * time.Millisecond)
 	}
-	s.waitUntil("all lost members are replaced", 10*time.Minute, func() bool {
-		missing := s.missingInGroup(1)
-		if len(missing) == 0 {
-			time.Sleep(5 * time.Second) // a new leader initially assumes that all voters are active
-			return len(s.missingInGroup(1)) == 0
-		}
-		from, to := missing[0].Drive, missing[0].Drive
-		if s.host(s.hostIndex(to)) == nil {
-			to = s.findFreeDrive(1)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		_ = s.host(s.waitForLeader(1)).MoveReplica(ctx, 1, from, to) // retried on failure, as repair does
-		return false
-	})
+	time.Sleep(30 * time.Second)
+	s.grow(5)
 	s.putKeys(1, 50)
 	s.waitEqual(1)
 	time.Sleep(2 * time.Minute) // leadership may move, now that the other members can vote again
@@ -101,26 +87,23 @@ func testForceQuorum(t *testing.T, seed uint64) {
 // is true, it also declares the other survivors lost, as if they had been unreachable.
 func (s *sim) forceQuorum(group uint32, abandonSurvivors bool) {
 	s.t.Helper()
-	var lost []id.Drive
+	var survivors []id.Drive
 	var best raftgroup.ReplicaStatus
 	for i := range s.hosts {
 		h := s.host(i)
 		if h == nil {
-			lost = append(lost, s.drives[i].ID)
 			continue
 		}
 		for _, r := range h.Status(s.t.Context()).Groups[group].Replicas {
-			if r.NewerThan(&best) {
+			if survivors = append(survivors, r.Drive); r.NewerThan(&best) {
 				best = r
 			}
 		}
 	}
-	for _, d := range s.drives {
-		if abandonSurvivors && d.ID != best.Drive {
-			lost = append(lost, d.ID)
-		}
+	if abandonSurvivors {
+		survivors = nil
 	}
-	if err := s.host(s.hostIndex(best.Drive)).ForceQuorum(s.t.Context(), group, best.Drive, lost); err != nil {
+	if err := s.host(s.hostIndex(best.Drive)).Restore(s.t.Context(), forceRequest(best.Drive, survivors...)); err != nil {
 		s.t.Fatal(err)
 	}
 }
@@ -133,10 +116,54 @@ func (s *sim) missingInGroup(group uint32) []replica.MissingReplica {
 func (s *sim) findFreeDrive(group uint32) id.Drive {
 	members := s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group].Members
 	for i, d := range s.drives {
-		if s.host(i) != nil && !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
+		if s.host(i) != nil && len(s.host(i).Kept(d.ID)) == 0 && !slices.ContainsFunc(members, func(m raftgroup.MemberStatus) bool { return m.Drive == d.ID }) {
 			return d.ID
 		}
 	}
 	s.t.Fatal("no drive is left")
 	return id.Drive{}
+}
+
+func newRecovery(survivors ...id.Drive) history.Recovery {
+	return history.Recovery{ID: time.Now().String(), Time: time.Now(), Survivors: survivors}
+}
+
+// forceRequest returns a request to recover group 1 from the running replica on a drive.
+func forceRequest(from id.Drive, survivors ...id.Drive) replica.RestoreRequest {
+	return replica.RestoreRequest{Source: replica.Source{Kind: replica.RunningVoter, Group: 1, Drive: from}, Recovery: newRecovery(survivors...)}
+}
+
+// grow adds voters to group 1 until it has n of them.
+func (s *sim) grow(n int) {
+	s.t.Helper()
+	for len(s.hostsWithRole(replica.Voter)) < n {
+		s.setRole(s.findFreeDrive(1), replica.Voter)
+	}
+}
+
+// The power fails at a different moment in each run. The survivor does not know that its last entry
+// was committed.
+func TestForceQuorumSurvivesPowerLoss(t *testing.T) {
+	for seed := range uint64(10) {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCustomSim(t, seed, 3, 1, 3, 1, func(s *sim) {
+				s.drives[0].KV.FlushTime, s.drives[0].KV.CommitTime = 2*time.Millisecond, time.Millisecond
+			})
+			s.crash(2)
+			s.putKeys(1, 30)
+			s.restartOnly(0)
+			request := forceRequest(s.drives[0].ID)
+			go s.host(0).Restore(t.Context(), request)
+			time.Sleep(time.Duration(seed) * time.Millisecond)
+			s.restartOnly(0)
+			if err := s.host(0).Restore(t.Context(), request); err != nil {
+				t.Fatal(err)
+			}
+			s.restartOnly(0)
+			s.checkKeys(30)
+			if g := s.host(0).Status(t.Context()).Groups[1]; len(g.Recoveries) != 1 || len(g.Members) != 1 {
+				t.Errorf("seed %d: want one recovery and one member, got %+v", seed, g)
+			}
+		})
+	}
 }

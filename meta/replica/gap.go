@@ -52,7 +52,7 @@ func (r *replica) shouldDropDuringGap(m *pb.Message) bool {
 }
 
 // updateGap lowers r.gap.floor if all voters have reported their last entries. Once the log has
-// reached the floor, or an operator has forced a quorum, updateGap clears r.gap so that the replica
+// reached the floor, updateGap clears r.gap so that the replica
 // can vote normally again.
 func (r *replica) updateGap() {
 	if r.gap == nil {
@@ -61,7 +61,7 @@ func (r *replica) updateGap() {
 	if newest, ok := r.newestReported(); ok && newest.OlderThan(r.gap.Floor) {
 		r.gap.Floor = newest
 	}
-	if !r.st.LastID().OlderThan(r.gap.Floor) || len(r.lostMembers) > 0 {
+	if !r.st.LastID().OlderThan(r.gap.Floor) {
 		r.gap = nil
 	}
 }
@@ -115,7 +115,7 @@ func (l *loop) checkLogGaps() (keepLog bool) {
 			r.gap.LedSince = l.tick
 		case l.trim.overLimit && l.tick-r.gap.LedSince >= gapFillTicks:
 			l.stopReplica(r)
-			l.markReplicaLost(r.group, r.id, errGapUnfilled)
+			l.markReplicaLost(r.group, r.id, r.history, errGapUnfilled)
 		}
 	}
 	return keepLog

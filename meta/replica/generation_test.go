@@ -11,14 +11,18 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/replicatest"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 )
 
-// newRevivedSim returns a group of five voters on as many hosts. Hosts 2 to 4 are down, and a quorum
-// has been forced without them.
+// newRevivedSim returns a group that had five voters on as many hosts. Hosts 2 to 4 are down, and
+// release 0.5.0 has forced a quorum without them. The group has no lineage.
 func newRevivedSim(t *testing.T) *sim {
-	s := newSim(t, 1, 5, 5, 1)
+	s := newCustomSim(t, 1, 5, 1, 5, 1, func(s *sim) {
+		allowLosses(s)
+		s.cfg.RandomTerms = func() bool { return false }
+	})
 	s.putKeys(1, 5)
 	s.waitEqual(1)
 	for i := 2; i < 5; i++ {
@@ -26,15 +30,20 @@ func newRevivedSim(t *testing.T) *sim {
 		s.crash(i)
 	}
 	time.Sleep(30 * time.Second)
-	s.forceQuorum(1, false)
+	if err := s.host(0).ForceQuorumAsOldRelease(s.drives[0].ID, s.drives[2].ID, s.drives[3].ID, s.drives[4].ID); err != nil {
+		t.Fatal(err)
+	}
+	time.Sleep(10 * time.Second) // the other survivor adopts the term
+	s.restartOnly(0, 1)
+	s.checkKeys(5)
+	s.grow(2)
 	s.putKeys(1, 10)
-	time.Sleep(30 * time.Second)
 	return s
 }
 
 // A quorum of the lost members replaces the survivors, because they do not respond.
 func TestOldGenerationCannotRemoveSurvivors(t *testing.T) {
-	const nextRaftID, oldTerm = 6, 9 // in the old generation
+	const nextRaftID, oldTerm = 7, 9 // in the old generation
 	for name, message := range map[string]func(survivor uint64) replica.Message{
 		"removal notice": func(survivor uint64) replica.Message { return replica.Message{Gone: survivor} },
 		"new learner": func(uint64) replica.Message {
@@ -66,14 +75,14 @@ func (s *sim) hasReplicas(hosts ...int) bool {
 	return slices.ContainsFunc(hosts, func(i int) bool { return len(s.host(i).Status(s.t.Context()).Groups[1].Replicas) > 0 })
 }
 
-func TestLostMembersOfOldReleaseAreRemoved(t *testing.T) {
+func TestMembersLostInOldReleaseAreQuarantined(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newRevivedSim(t)
-		s.oldRelease.Store(true)
 		for i := 2; i < 5; i++ {
 			s.start(i)
 		}
-		s.waitUntil("the lost members are dropped", time.Minute, func() bool { return !s.hasReplicas(2, 3, 4) })
+		s.expectQuarantined(2, 3, 4)
+		s.checkKeys(10)
 	})
 }
 
@@ -110,24 +119,13 @@ func TestRollbackSupersedesForcedQuorum(t *testing.T) {
 			if source.Group != 1 {
 				continue
 			}
-			if err := s.host(2).Restore(t.Context(), replica.RestoreRequest{Source: source, MaxRaftID: 5}); err != nil {
+			if err := s.host(2).Restore(t.Context(), replica.RestoreRequest{Source: source, MaxRaftID: 5, Recovery: newRecovery()}); err != nil {
 				t.Fatal(err)
 			}
 		}
 		now, last := s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1], forced.Members[len(forced.Members)-1]
-		if now.Term>>20 <= forced.Term>>20 || now.Members[0].RaftID <= last.RaftID {
+		if history.Generation(now.Term) <= history.Generation(forced.Term) || now.Members[0].RaftID <= last.RaftID {
 			t.Errorf("term %d and raft ID %d follow term %d and raft ID %d", now.Term, now.Members[0].RaftID, forced.Term, last.RaftID)
-		}
-	})
-}
-
-// The lost members assign raft IDs from 6 on if they add a member.
-func TestGenerationsUseDifferentRaftIDs(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newRevivedSim(t)
-		members := s.host(s.waitForLeader(1)).Status(t.Context()).Groups[1].Members
-		if members = slices.DeleteFunc(members, func(m raftgroup.MemberStatus) bool { return m.RaftID < 1000 }); len(members) != 3 {
-			t.Errorf("members with a high raft ID: %+v, want the three placeholders", members)
 		}
 	})
 }
@@ -138,7 +136,7 @@ func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
 		s.putKeys(1, 5)
 		old := s.waitForLeader(1)
 		for i := range 3 {
-			s.host(i).SetRemoteTerm(1, 1<<20)
+			s.host(i).SetRemoteTerm(1, 1<<63)
 		}
 		s.crash(old)
 		time.Sleep(10 * time.Second) // the next leader is elected while it is superseded
@@ -148,7 +146,7 @@ func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
 		for _, test := range []struct {
 			remoteTerm uint64
 			want       error
-		}{{1000, nil}, {1 << 20, replica.ErrNotLeader}, {0, nil}} {
+		}{{h.Term(1), nil}, {h.Term(1) + 1, replica.ErrNotLeader}, {0, nil}} {
 			h.SetRemoteTerm(1, test.remoteTerm)
 			if _, err := h.Propose(t.Context(), 1, mustMarshal(putCommand("k", "v"))); !errors.Is(err, test.want) {
 				t.Errorf("remote term %d: Propose = %v, want %v", test.remoteTerm, err, test.want)
@@ -164,7 +162,7 @@ func TestLeaderServesNoRequestsWhileSuperseded(t *testing.T) {
 // survivor does.
 func TestLostDrivesOfSameHostDoNotLead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newMultiDriveSim(t, 1, 1, 3, 3, 1)
+		s := newCustomSim(t, 1, 1, 3, 3, 1, allowLosses)
 		s.putKeys(1, 5)
 		s.waitEqual(1)
 		survivor, lost := s.drives[2], []id.Drive{s.drives[0].ID, s.drives[1].ID}
@@ -172,19 +170,20 @@ func TestLostDrivesOfSameHostDoNotLead(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(30 * time.Second)
-		if err := s.host(0).ForceQuorum(t.Context(), 1, survivor.ID, lost); err != nil {
+		if err := s.host(0).Restore(t.Context(), forceRequest(survivor.ID)); err != nil {
 			t.Fatal(err)
 		}
 		s.putKeys(1, 10)
 		s.crash(0)
 		s.start(0)
 		for range 200 {
-			if term := s.host(0).Term(1); term != 0 && term < 1<<20 {
+			if term := s.host(0).Term(1); term != 0 && history.Generation(term) == 0 {
 				t.Fatalf("a lost replica leads in term %d", term)
 			}
 			time.Sleep(50 * time.Millisecond)
 		}
 		s.checkKeys(10)
+		time.Sleep(time.Minute)
 		if left := s.host(0).Status(t.Context()).Groups[1].Replicas; len(left) != 1 || left[0].Drive != survivor.ID {
 			t.Errorf("replicas: %+v, want only the survivor", left)
 		}

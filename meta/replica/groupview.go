@@ -15,11 +15,10 @@ import (
 // groupView is a copy of a leader's information about its group.
 type groupView struct {
 	raftgroup.GroupStatus
-	config      *raftgroup.Config
-	announced   bool // see loop.announceMembership
-	lostMembers map[uint64]bool
-	progress    uint64                 // see replica.learnerProgress
-	contacts    map[uint64]peerContact // includes a learner only once it has responded
+	config    *raftgroup.Config
+	announced bool                   // see loop.announceMembership
+	progress  uint64                 // see replica.learnerProgress
+	contacts  map[uint64]peerContact // includes a learner only once it has responded
 }
 
 // maxPromotionLag is the maximum number of entries by which a learner may lag when it is promoted.
@@ -47,8 +46,7 @@ func (v *groupView) isCaughtUp(raftID uint64) bool {
 func (v *groupView) hasQuorumWithout(raftID uint64, strict bool) bool {
 	return raftgroup.IsQuorum(v.config.Conf.Voters, func(voter uint64) bool {
 		m := v.member(voter)
-		_, proxied := v.lostMembers[voter] // the leader votes on its behalf
-		return proxied || voter != raftID && m.Active && !m.Lost && !(strict && m.Uninformed)
+		return voter != raftID && m.Active && !m.Lost && !(strict && m.Uninformed)
 	})
 }
 
@@ -73,7 +71,7 @@ func (l *loop) leaderView(r *replica) *groupView {
 	v := &groupView{raftgroup.GroupStatus{
 		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.Term, Commit: r.hard.Commit, Last: r.st.Last(),
 		Joint: r.config.IsJoint(), Recoveries: r.config.Lineage.Recoveries,
-	}, r.config, !r.membership.unannounced, maps.Clone(r.lostMembers), r.learnerProgress(), maps.Clone(r.contacts)}
+	}, r.config, !r.membership.unannounced, r.learnerProgress(), maps.Clone(r.contacts)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		v.Members = append(v.Members, l.memberStatus(r, raftID, &p))
 	})
@@ -106,8 +104,6 @@ func (l *loop) memberStatus(r *replica, raftID uint64, p *tracker.Progress) raft
 	// A learner on the same drive will replace this voter when it is created, so the voter counts
 	// as lost even if it is healthy now.
 	m.Lost = m.Lost || m.Voter && r.config.LearnerOnDrive(drive) != 0
-	m.Abandoned = r.votesOnBehalfOf(raftID)
-	m.Lost = m.Lost || m.Abandoned
 	m.Reconfiguring = m.Uninformed && p.Match >= max(r.firstIndex, r.contacts[raftID].catchUpIndex) && l.tick >= r.removalApproved[drive]
 	return m
 }

@@ -155,10 +155,7 @@ func (h *Host) LeaderChanged() <-chan struct{} {
 }
 
 func (h *Host) setLeader(l *loop, r *replica) {
-	if h.isSupersededLocally(r.group, r.hard.Term) {
-		return
-	}
-	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.Term, config: r.config}
+	g, current := &h.groups[r.group], &leadership{l: l, r: r, term: r.hard.Term, ready: r.termStart == 0, config: r.config}
 	for {
 		old := g.leader.Load()
 		if old != nil && old.term > current.term {
@@ -240,7 +237,7 @@ func (h *Host) localLeader(group uint32) *leadership {
 	if int(group) >= len(h.groups) {
 		return nil
 	}
-	if lead := h.groups[group].leader.Load(); lead != nil && !h.isSupersededRemotely(group, lead.term) {
+	if lead := h.groups[group].leader.Load(); lead != nil && lead.term >= h.groups[group].remoteTerm.Load() {
 		return lead
 	}
 	return nil

@@ -3,14 +3,121 @@ package replica
 import (
 	"cmp"
 	"context"
+	"errors"
+	"math"
 	"slices"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/raftstate"
 )
+
+// errSuperseded is the state of a replica whose group continues in another history.
+var errSuperseded = errors.New("replica: the group continues without this replica")
+
+// isCovered reports whether discarding a copy that ends at last loses nothing that h lacks.
+func isCovered(last history.EntryID, h *history.History) bool {
+	return last.Index <= 1 || h.Contains(last) // index 1 is the empty state
+}
+
+// freeze stops r, and queues the rest of its log for the applier, including the entries that are not
+// known to be committed, because they may have been acknowledged. It returns those entries. The group
+// stays busy on this drive until the caller replaces its entry in l.halted.
+func (l *loop) freeze(r *replica) ([]*pb.Entry, error) {
+	if l.processAllReady(r); r.installing || r.refilling {
+		return nil, kind.New(kind.Unavailable, "replica: group %d is installing a snapshot on drive %s", r.group, l.drive.ID)
+	}
+	entries, err := r.st.Entries(max(r.scheduled.Index, r.st.Base.Index)+1, r.st.Last()+1, math.MaxUint64)
+	if err != nil {
+		l.apply.reportResult(applyResult{driveErr: err})
+		return nil, err
+	}
+	l.stopReplica(r)
+	l.halted[r.group] = haltedReplica{raftID: r.id, err: errSuperseded, busy: true}
+	if !r.stateLost && len(entries) > 0 {
+		l.applyAfterLog(l.newApplyJob(r, entries))
+	}
+	return entries, nil
+}
+
+// yield permanently stops the group's running or halted replica in favor of another history, and then
+// calls next. If the replica has any entry that the winner lacks, it is kept until an operator erases
+// it. Otherwise it stays halted until it is replaced. If yield returns false, it has done nothing.
+func (l *loop) yield(group uint32, winner *history.History, next func()) bool {
+	recovery := winner.LastRecovery()
+	k := raftstate.Kept{KeptReplica: raftgroup.KeptReplica{Group: group, Since: time.Now().UTC(), Quarantined: true}, LogRange: l.newRangeID()}
+	own := l.halted[group].history
+	var entries []*pb.Entry
+	r := l.replicas[group]
+	if r != nil {
+		var err error
+		if entries, err = l.freeze(r); err != nil {
+			return false
+		}
+		own, k.LastChange = r.history, r.lastChangeTime()
+	}
+	if history.CompareRecoveries(winner, &own) > 0 {
+		k.Recovery, k.Quarantined = recovery.ID, !slices.Contains(recovery.Survivors, l.drive.ID)
+	}
+	k.RaftID = l.halted[group].raftID
+	l.halted[group] = haltedReplica{raftID: k.RaftID, err: errSuperseded, busy: true}
+	var st *raftstate.State
+	var keep bool
+	l.storeDurably(func() (err error) {
+		if st, err = l.loadState(group); err != nil {
+			return err
+		}
+		if r != nil && !r.stateLost && !r.broken {
+			entries = nil // they have been applied
+		}
+		n := len(entries) - 1
+		keep = st != nil && !isCovered(st.Applied, winner) ||
+			n >= 0 && !isCovered(history.EntryID{Index: entries[n].GetIndex(), Term: entries[n].GetTerm()}, winner)
+		if !keep {
+			return nil
+		}
+		return raftstate.Keep(l.drive.KV, &k, entries)
+	}, func() {
+		delete(l.halted, group)
+		l.writeTombstone(group, k.RaftID, true)
+		switch {
+		case keep:
+			l.kept.Store(new(append(slices.Clone(*l.kept.Load()), k)))
+			l.logKept(&k)
+		case st != nil:
+			l.halted[group] = haltedReplica{raftID: k.RaftID, err: errSuperseded, history: st.History()}
+		}
+		next()
+	})
+	return true
+}
+
+func (l *loop) logKept(k *raftstate.Kept) {
+	if k.Quarantined {
+		l.cfg.Logger.Error("a metadata replica belongs to another history and is quarantined; see `holdfast admin status`", "drive", l.drive.ID, "group", k.Group)
+	} else {
+		l.cfg.Logger.Warn("keeping a metadata replica that a recovery has replaced; see `holdfast admin status`", "drive", l.drive.ID, "group", k.Group)
+	}
+}
+
+// isQuarantined reports whether the drive has a quarantined replica of the group.
+func (l *loop) isQuarantined(group uint32) bool {
+	return slices.ContainsFunc(*l.kept.Load(), func(k raftstate.Kept) bool { return k.Group == group && k.Quarantined })
+}
+
+// loadKept reads the kept replicas from the KV.
+func (l *loop) loadKept() error {
+	txn := l.drive.KV.Begin(false)
+	defer txn.Discard()
+	kept, err := raftstate.LoadKept(txn)
+	l.kept.Store(&kept)
+	return err
+}
 
 // Kept returns the replicas of other histories on a local drive. It does not block.
 func (h *Host) Kept(drive id.Drive) (all []raftgroup.KeptReplica) {

@@ -110,9 +110,6 @@ func (l *loop) bestTransferTarget(r *replica, required bool) (best uint64) {
 // raft ID.
 func (l *loop) eligibleLeaders(r *replica) map[uint64]uint64 {
 	all := map[uint64]uint64{}
-	if len(r.lostMembers) > 0 {
-		return all
-	}
 	for _, m := range l.leaderView(r).Members {
 		switch other := l.host.driveLoop(m.Drive); {
 		case m.RaftID == r.id || !slices.Contains(r.config.Conf.Voters, m.RaftID) || !m.IsReplicating():
@@ -145,8 +142,7 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 // caught up, the transfer takes only one message.
 func (l *loop) preferredLeader(r *replica) uint64 {
 	r.preferred = raft.None
-	// After a forced quorum, no other member can win an election.
-	if len(r.lostMembers) > 0 || l.tick-r.leaderSince < minTenureTicks {
+	if l.tick-r.leaderSince < minTenureTicks {
 		return raft.None
 	}
 	for _, raftID := range r.config.Voters() {

@@ -45,13 +45,32 @@ func (l *loop) dropReplica(r *replica, reason string) {
 
 // onRemovalNotice drops r if m reports its removal. r may be nil.
 func (l *loop) onRemovalNotice(r *replica, m *Message) {
-	if r == nil || r.id != m.Gone || m.Generation < generation(r.hard.Term) {
-		return
+	peer, halted := l.cooperatingHistory(m), l.halted[m.Group]
+	switch {
+	case r == nil:
+		if halted.raftID == m.Gone && peer != nil && isCovered(halted.history.Last, peer) {
+			delete(l.halted, m.Group)
+			l.deleteReplicaState(m.Group, halted.raftID)
+		}
+	// A notice has no stamp, so the leader sends its claim first.
+	case r.id == m.Gone && (peer != nil || !history.IsRandomTerm(r.history.Last.Term)):
+		l.dropIfSameGeneration(r, m.Generation, "removed from the group")
 	}
-	if r.isLeader() && m.Generation > generation(r.hard.Term) {
-		l.cfg.Logger.Error("drives that were declared lost have run a metadata group on their own; any changes that they accepted are lost", "group", r.group, "drive", l.drive.ID)
+}
+
+// dropIfSameGeneration drops r at the request of a leader in the given generation, and reports whether
+// it did. Different generations indicate a recovery by a release up to 0.5.0. It has left no lineage
+// that could show what r has in addition, so an older r is kept.
+func (l *loop) dropIfSameGeneration(r *replica, generation uint16, reason string) bool {
+	switch own := history.Generation(r.hard.Term); {
+	case generation < own:
+		return false
+	case generation > own && r.st.Last() > 1:
+		l.yield(r.group, &history.History{}, func() {})
+		return false
 	}
-	l.dropReplica(r, "removed from the group")
+	l.dropReplica(r, reason)
+	return true
 }
 
 // stopReplica stops a replica and fails its pending requests. It does not delete any data.
@@ -90,15 +109,17 @@ func (l *loop) runningReplica(group uint32) *replica { return (*l.published.Load
 // replaced. Its data is kept, because the cause may be a software bug.
 func (l *loop) haltReplica(r *replica, err error) {
 	l.stopReplica(r)
-	l.halted[r.group] = haltedReplica{r.id, err}
+	l.halted[r.group] = haltedReplica{raftID: r.id, err: err, history: r.history}
 	if !errors.Is(err, fsm.ErrUnsupportedLevel) { // with fsm.ErrUnsupportedLevel the data is intact, and a newer release can use it
 		l.host.notifyFailure(l.drive.ID, err)
 	}
 }
 
 type haltedReplica struct {
-	raftID uint64
-	err    error
+	raftID  uint64
+	err     error
+	history history.History
+	busy    bool // whether the replica is being frozen; see loop.freeze
 }
 
 // deleteState deletes a dropped replica from the KV, unless the stored state already belongs to a
@@ -110,10 +131,8 @@ func (a *applier) deleteState(r *replica) error {
 	if err != nil || st == nil || st.RaftID > r.id {
 		return err
 	}
-	for _, key := range [][]byte{raftstate.ConfigKey(r.group), raftstate.AppliedKey(r.group), raftstate.ForcedKey(r.group)} {
-		if err := txn.Delete(key); err != nil {
-			return err
-		}
+	if err := raftstate.Delete(txn, r.group); err != nil {
+		return err
 	}
 	if err := txn.Commit(); err != nil {
 		return err
@@ -137,11 +156,8 @@ func (l *loop) createLearner(m *Message, old *replica) *replica {
 	if !m.Learner || to <= l.tombstones[m.Group].RaftID || m.Group > l.cfg.Groups || old != nil && old.isLeader() {
 		return nil
 	}
-	if old != nil {
-		if generation(m.Raft.GetTerm()) < generation(old.hard.Term) {
-			return nil
-		}
-		l.dropReplica(old, "replaced by a new replica")
+	if l.isQuarantined(m.Group) || old != nil && !l.dropIfSameGeneration(old, history.Generation(m.Raft.GetTerm()), "replaced by a new replica") {
+		return nil
 	}
 	if h, ok := l.halted[m.Group]; ok {
 		delete(l.halted, m.Group)

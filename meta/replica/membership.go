@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/telemetry"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 )
 
@@ -82,11 +83,14 @@ func (l *loop) announceMembership(r *replica) {
 	}
 	state.unannounced = false
 	for raftID, drive := range r.pendingRemovals {
-		notice := Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID}
-		l.out.add(notice) // the only form that releases up to 0.4.0 understand
-		if notice.Generation = generation(r.hard.Term); notice.Generation > 0 {
-			l.out.add(notice)
+		if history.IsRandomTerm(r.hard.Term) {
+			l.sendClaim(r.group, drive, ClaimReport)
+			// The other survivors of a recovery hold the only other copies until the group has grown.
+			if len(r.config.Conf.Voters)+len(r.config.Standbys) == 1 && slices.Contains(r.history.LastRecovery().Survivors, drive) {
+				continue
+			}
 		}
+		l.send(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID, Generation: history.Generation(r.hard.Term)})
 	}
 	clear(r.pendingRemovals) // if a notification is lost, the isolated replica check triggers another
 }
@@ -96,7 +100,6 @@ func (l *loop) finishMembershipChanges(r *replica) {
 	if !r.isLeader() {
 		return
 	}
-	l.proposePlaceholder(r)
 	now, since := l.tick, &r.membership
 	switch {
 	case !r.config.IsJoint():

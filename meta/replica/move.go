@@ -151,8 +151,6 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		return false, fmt.Errorf("replica: drive %s already has a replica of group %d", to, group)
 	case old == 0:
 		return false, errNoReplicaToMove
-	case v.LeaderRaftID == old && len(v.lostMembers) > 0: // no other member could win an election
-		return false, kind.New(kind.Conflict, "cannot move the leader of group %d until its lost replicas are rebuilt", group)
 	// Creating the new replica would delete the old one long before its replacement could vote.
 	case !started && from == to && !v.hasQuorumWithout(old, false):
 		return false, kind.New(kind.Conflict, "cannot rebuild a replica of group %d on drive %s: the group would lose its quorum", group, from)

@@ -114,10 +114,10 @@ func (s *sim) injectRandomFault() {
 }
 
 // runWorkload runs workers for duration d while it injects faults, and returns their history.
-func (s *sim) runWorkload(d time.Duration, workers int, fault func()) *history {
+func (s *sim) runWorkload(d time.Duration, workers int, fault func()) *opHistory {
 	ctx, cancel := context.WithTimeout(s.t.Context(), d)
 	defer cancel()
-	h := &history{}
+	h := &opHistory{}
 	var wg sync.WaitGroup
 	for w := range workers {
 		wg.Go(func() { s.runWorker(ctx, w, h) })

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -9,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/vfs"
+	"holdfast/meta/history"
 	"holdfast/meta/raftlog"
 	"holdfast/meta/raftstate"
 	"holdfast/node/drive/log"
@@ -26,7 +28,7 @@ type openedDrive struct {
 func openDrive(h *Host, d DriveHandle) (*openedDrive, error) {
 	l := newLoop(h, d)
 	kv, ranges, err := raftstate.LoadAll(d.KV, h.cfg.Groups)
-	if err != nil {
+	if err = cmp.Or(err, l.loadKept()); err != nil {
 		return nil, fmt.Errorf("replica: drive %s: read state: %w", d.ID, err)
 	}
 	rec := raftlog.NewReplayer(kv, h.cfg.CacheBytes)
@@ -55,7 +57,7 @@ func (o *openedDrive) hasStarted() bool {
 			return true
 		}
 	}
-	return len(o.l.tombstones) > 0 || len(o.kv) > 0
+	return len(o.l.tombstones) > 0 || len(o.kv) > 0 || len(*o.l.kept.Load()) > 0
 }
 
 // restoreReplicas creates the drive's replicas from the recovered state. If the drive fails during
@@ -68,6 +70,16 @@ func (o *openedDrive) restoreReplicas() {
 	}
 	for _, st := range o.kv {
 		l.nextRange.Store(max(l.nextRange.Load(), st.RangeID))
+	}
+	owned := map[uint64]bool{}
+	for _, k := range *l.kept.Load() {
+		l.logKept(&k)
+		owned[k.Range], owned[k.LogRange] = true, true
+		l.nextRange.Store(max(l.nextRange.Load(), k.LogRange))
+		if g := o.rec.Groups[k.Group]; g != nil && g.RaftID == k.RaftID { // a crash preceded the tombstone
+			delete(o.rec.Groups, k.Group)
+			l.writeTombstone(k.Group, k.RaftID, true)
+		}
 	}
 	states, lost := map[uint32]*raftstate.State{}, map[uint32]error{}
 	for group, g := range o.rec.Groups {
@@ -91,10 +103,9 @@ func (o *openedDrive) restoreReplicas() {
 			err = l.restoreReplica(group, g, states[group])
 		}
 		if err != nil {
-			l.markReplicaLost(group, g.RaftID, err)
+			l.markReplicaLost(group, g.RaftID, history.History{}, err)
 		}
 	}
-	owned := map[uint64]bool{}
 	for _, r := range l.replicas {
 		owned[r.rangeID.Load()] = true
 	}
@@ -107,7 +118,7 @@ func (o *openedDrive) restoreReplicas() {
 			continue
 		}
 		owned[st.RangeID] = true
-		l.markReplicaLost(group, st.RaftID, fmt.Errorf("%w: the replica's log is missing", raftlog.ErrReplicaLost))
+		l.markReplicaLost(group, st.RaftID, st.History(), fmt.Errorf("%w: the replica's log is missing", raftlog.ErrReplicaLost))
 	}
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }
@@ -115,9 +126,9 @@ func (o *openedDrive) restoreReplicas() {
 // markReplicaLost prevents a replica from ever voting again, because the replica may have forgotten
 // its votes or entries that it acknowledged. Its state stays in the KV until the replica is
 // replaced, as a last resort for manual recovery.
-func (l *loop) markReplicaLost(group uint32, raftID uint64, err error) {
+func (l *loop) markReplicaLost(group uint32, raftID uint64, h history.History, err error) {
 	l.cfg.Logger.Error("metadata replica is lost; rebuilding it", "drive", l.drive.ID, "group", group, "raft_id", raftID, "error", err)
-	l.halted[group] = haltedReplica{max(raftID, l.halted[group].raftID), err}
+	l.halted[group] = haltedReplica{raftID: max(raftID, l.halted[group].raftID), err: err, history: h}
 	l.writeTombstone(group, raftID, true)
 }
 
@@ -134,7 +145,7 @@ func (l *loop) replaceLog(rec *raftlog.Replayer, cause error) (raftlog.Log, erro
 	l.cfg.Logger.Error("the raft log is corrupt; rebuilding its metadata replicas", "drive", d.ID, "error", cause)
 	for group, g := range rec.Groups {
 		if kv := rec.States[group]; kv == nil || kv.RaftID < g.RaftID {
-			l.markReplicaLost(group, g.RaftID, cause)
+			l.markReplicaLost(group, g.RaftID, history.History{}, cause)
 		}
 	}
 	for group, d := range rec.Tombstones {
@@ -157,7 +168,8 @@ func (l *loop) restoreReplica(group uint32, recovered *raftlog.Replica, state *r
 	if recovered.StateLost {
 		return l.restoreWithoutState(r, state)
 	}
-	r.lostMembers = state.Forced
+	r.lostMembers, r.lastChange = state.Forced, state.LastChange
+	r.resetHistory(state.Applied)
 	r.applied.Store(state.Applied.Index)
 	r.raftApplied, r.installed = state.Applied.Index, state.Installed
 	r.rangeID.Store(state.RangeID)
@@ -173,10 +185,12 @@ func (l *loop) restoreReplica(group uint32, recovered *raftlog.Replica, state *r
 }
 
 func (l *loop) storeState(group uint32, state raftstate.State) error {
-	txn := l.drive.KV.Begin(true)
+	return raftstate.Update(l.drive.KV, func(txn raftstate.Txn) error { return raftstate.Save(txn, group, state) })
+}
+
+func (l *loop) loadState(group uint32) (*raftstate.State, error) {
+	txn := l.drive.KV.Begin(false)
 	defer txn.Discard()
-	if err := raftstate.Save(txn, group, state); err != nil {
-		return err
-	}
-	return txn.Commit()
+	st, err := raftstate.Load(txn, group)
+	return st, cmp.Or(err, txn.Err())
 }

@@ -14,7 +14,7 @@ import (
 type peerContact struct{ tick, catchUpIndex uint64 }
 
 // recordContact records that r has received a message from the given member and drive. It returns
-// false if the sender has been removed from the group or declared lost.
+// false if the sender has been removed from the group.
 func (l *loop) recordContact(r *replica, senderID uint64, drive id.Drive) bool {
 	if senderID == r.lead {
 		r.leaderContactTick, r.suspects = l.tick, nil
@@ -26,7 +26,7 @@ func (l *loop) recordContact(r *replica, senderID uint64, drive id.Drive) bool {
 		}
 		r.contacts[senderID] = now
 	}
-	if r.config.WasRemoved(senderID) || r.votesOnBehalfOf(senderID) {
+	if r.config.WasRemoved(senderID) {
 		r.queueRemovalNotice(senderID, drive)
 		return false
 	}
@@ -71,7 +71,7 @@ func (r *replica) onReplicaLost(m *Message) {
 // replyReplicaLost notifies the leader that sent m if the recipient is permanently unavailable.
 // This is the case if:
 //
-//   - the recipient has a tombstone or is halted; or
+//   - the recipient has a tombstone, is halted, or cannot be created because of a quarantine; or
 //   - the recipient does not exist, although the leader considers it a voter or has received
 //     acknowledgments from it.
 func (l *loop) replyReplicaLost(m *Message) {
@@ -82,8 +82,8 @@ func (l *loop) replyReplicaLost(m *Message) {
 	}
 	to := m.Raft.GetTo()
 	acknowledged := m.Raft.GetType() == pb.MsgHeartbeat && m.Raft.GetCommit() > 0
-	if l.halted[m.Group].raftID >= to || l.tombstones[m.Group].RaftID >= to || !m.Learner || acknowledged {
-		l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: &Control{Kind: ReplicaLost, From: to, To: m.Raft.GetFrom()}})
+	if l.halted[m.Group].raftID >= to || l.tombstones[m.Group].RaftID >= to || !m.Learner || acknowledged || l.isQuarantined(m.Group) {
+		l.send(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: &Control{Kind: ReplicaLost, From: to, To: m.Raft.GetFrom()}})
 	}
 }
 

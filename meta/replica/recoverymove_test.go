@@ -54,11 +54,11 @@ func TestMoveOnlyReplica(t *testing.T) {
 	}
 }
 
-// The survivors crash at different stages of replacing the lost members.
+// The survivors crash at different times after the recovery.
 func TestForcedQuorumSurvivesRestart(t *testing.T) {
 	for seed := range uint64(scaleForShort(8)) {
 		synctest.Test(t, func(t *testing.T) {
-			s := newSim(t, seed, 5, 5, 1)
+			s := newHistorySim(t, seed, 5, 5)
 			s.putKeys(1, 10)
 			s.waitEqual(1)
 			for i := 2; i < 5; i++ {
@@ -75,15 +75,9 @@ func TestForcedQuorumSurvivesRestart(t *testing.T) {
 				s.wantValue(1, "9")
 				s.putKeys(1, 3)
 			}
-			lost := map[int]bool{}
-			for _, m := range s.groupStatus(1).Members {
-				if m.Lost {
-					lost[s.hostIndex(m.Drive)] = true
-				}
-			}
-			if len(lost) != 3 || lost[0] || lost[1] {
-				t.Errorf("seed %d: hosts with lost members: %v, want 2, 3 and 4", seed, lost)
-			}
+			s.expectQuarantined()
+			s.grow(2)
+			s.waitEqual(1)
 			s.close()
 		})
 	}

@@ -43,6 +43,11 @@ func (l *loop) restoreWithoutState(r *replica, st *raftstate.State) error {
 	r.rangeID.Store(st.RangeID) // the stale range is deleted when a snapshot replaces it
 	// Keep the entire log, because a candidate's snapshot can be older than the local commit index.
 	r.raftApplied, r.flushed = r.hard.Commit, r.st.Base.Index
+	if len(r.st.Refs) > 0 { // otherwise an interrupted rollback may have left a base that was never committed
+		r.resetHistory(r.st.Base)
+	} else {
+		r.resetHistory(history.EntryID{})
+	}
 	if err := r.initRaftNode(l.cfg, r.hard.Commit); err != nil {
 		return err
 	}
@@ -89,13 +94,13 @@ func (l *loop) requestStateFromCandidate(r *replica, m *Message) {
 	if err != nil || cmp.Or(cmp.Compare(m.Raft.GetLogTerm(), term), cmp.Compare(m.Raft.GetIndex(), last)) >= 0 {
 		return
 	}
-	l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: m.Raft.GetFrom()}})
+	l.send(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: m.Raft.GetFrom()}})
 }
 
 // offerState makes a standby without a leader offer its state to the voters. If no voter has state,
 // there is no candidate to request it from, and the voters do not know the other members.
 func (l *loop) offerState(r *replica) {
-	if r.lead != raft.None || !r.config.IsStandby(r.id) || len(r.lostMembers) > 0 {
+	if r.lead != raft.None || !r.config.IsStandby(r.id) {
 		return
 	}
 	index := r.applied.Load()
@@ -105,7 +110,7 @@ func (l *loop) offerState(r *replica) {
 	}
 	for _, voter := range r.config.Voters() {
 		offer := &Control{Kind: StateOffer, From: r.id, To: voter, Index: index, Term: term}
-		l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.Members[voter], Control: offer})
+		l.send(Message{Group: r.group, From: l.drive.ID, To: r.config.Members[voter], Control: offer})
 	}
 }
 
@@ -123,7 +128,7 @@ func (l *loop) onStateOffer(r *replica, m *Message) {
 		return
 	}
 	r.refill.offerFrom, r.refill.offerTick = c.From, l.tick
-	l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: c.From}})
+	l.send(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: &Control{Kind: StateRequest, From: r.id, To: c.From}})
 }
 
 func (r *replica) isReceivingState() bool {
@@ -157,7 +162,7 @@ func (l *loop) onStateRequest(r *replica, from uint64) {
 	if !r.isLeader() {
 		return
 	}
-	l.out.add(Message{Group: r.group, From: l.drive.ID, To: r.config.Members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
+	l.send(Message{Group: r.group, From: l.drive.ID, To: r.config.Members[from], Control: &Control{Kind: StateRequest, From: r.id, To: from}})
 	r.awaitingState[from] = l.tick + reportTTLTicks
 	delete(r.reportedLost, from) // the member may have reported itself as lost before its KV was recreated
 	if !r.isStreamingTo(from) {
@@ -203,11 +208,15 @@ func (l *loop) finishRefill(r *replica, job *installJob) {
 	at := job.staged.at.Index
 	r.stateLost, r.refilling, r.config = false, false, job.config
 	r.raftApplied, r.flushed, r.hard.Commit = at, at, max(r.hard.Commit, at)
+	r.resetHistory(job.staged.at)
 	if err := r.initRaftNode(l.cfg, at); err != nil {
 		l.haltReplica(r, err)
 		l.writeTombstone(r.group, r.id, true)
 		return
 	}
 	l.markDirty(r)
+	if r.history.LastRecovery().Start == r.st.LastID() {
+		l.announceRecovery(r)
+	}
 	l.cfg.Logger.Log(context.Background(), telemetry.LevelDetail, "replica state restored", "drive", l.drive.ID, "group", r.group, "raft_id", r.id)
 }

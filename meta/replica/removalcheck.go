@@ -78,7 +78,7 @@ func (l *loop) sendRemovalCheck(group uint32, target id.Drive, reply chan<- stri
 			r.removalReplies = map[id.Drive]chan<- string{}
 		}
 		r.removalReplies[target] = reply
-		l.out.add(Message{Group: group, From: l.drive.ID, To: drive, Control: &Control{Kind: RemovalCheckRequest, From: r.id, To: r.lead, Drive: target}})
+		l.send(Message{Group: group, From: l.drive.ID, To: drive, Control: &Control{Kind: RemovalCheckRequest, From: r.id, To: r.lead, Drive: target}})
 	}
 	return ok
 }
@@ -86,7 +86,7 @@ func (l *loop) sendRemovalCheck(group uint32, target id.Drive, reply chan<- stri
 func (l *loop) onRemovalCheck(r *replica, m *Message) {
 	if r.isLeader() {
 		c := &Control{Kind: RemovalCheckReply, From: r.id, To: m.Control.From, Drive: m.Control.Drive, Reason: l.approveRemoval(r, m.Control.Drive)}
-		l.out.add(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: c})
+		l.send(Message{Group: r.group, From: l.drive.ID, To: m.From, Control: c})
 	}
 }
 

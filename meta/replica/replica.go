@@ -70,8 +70,8 @@ type replica struct {
 	membership        membershipState
 	applyProgress     applyProgress
 	standbys          map[uint64]standbyProgress // leader only
-	// lostMembers holds the members on whose behalf this replica votes; see forcequorum.go. The
-	// value is true for a lost member and false for a placeholder.
+	// lostMembers holds the members for which this replica voted in an old release; see
+	// finishOldRecovery.
 	lostMembers     map[uint64]bool
 	pendingRemovals map[uint64]id.Drive        // removed members to notify once that is safe
 	removalReplies  map[id.Drive]chan<- string // follower only: reply channel of the latest removal check for each drive
@@ -90,6 +90,19 @@ type replica struct {
 	absences       map[uint64]absence  // by raft ID
 	received       copyProgress        // progress of the latest incoming snapshot
 
+	// history covers the entries up to the commit index. The loop holds historyMu while it writes the
+	// field, and other loops while they read it. scheduled is the last entry that was passed to the
+	// applier, and the lineage in config covers the entries up to it.
+	history   history.History
+	historyMu sync.Mutex
+	scheduled history.EntryID
+	// ahead is an entry that another replica has committed, and is valid until the tick aheadUntil.
+	// outdated is set if r would have been elected without it. See election.go.
+	ahead         history.EntryID
+	aheadUntil    uint64
+	outdated      bool
+	respectsLease bool // see campaignForRandomTerm
+
 	term, committed atomic.Uint64 // copies of the fields in hard; see localquorum.go
 
 	applied         atomic.Uint64 // applied index, updated after the transaction commits
@@ -99,10 +112,11 @@ type replica struct {
 	tablesCorrupt   atomic.Bool               // whether a read has found corruption in the KV
 	// broken is set when the applier finds corruption, after which no more entries are applied.
 	// installed is the index of the latest installed snapshot. The applier owns both fields.
-	broken    bool
-	installed uint64
-	values    raftstate.ValueCache // owned by the applier
-	deletions uint64               // owned by the applier
+	broken     bool
+	installed  uint64
+	values     raftstate.ValueCache // owned by the applier
+	lastChange time.Time            // time of the last applied command; owned by the applier
+	deletions  uint64               // owned by the applier
 	// firstDeleted is the lowest deleted key in the bucket where the latest deletion occurred.
 	// firstNeedsPrescan is true until that key has been selected for a prescan. The applier owns
 	// both fields.

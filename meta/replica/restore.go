@@ -3,6 +3,7 @@ package replica
 import (
 	"context"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -17,22 +18,27 @@ import (
 )
 
 // Restoring a group from a Source. The source is read as a snapshot stream, and refills a replica
-// that has no state (see refill.go). There are two cases:
+// that has no state (see refill.go). Unless the source is a running replica (see
+// forcequorum.go), there are two cases:
 //
 //   - The log of an existing replica continues from the source. That replica is refilled and applies
 //     the rest of its log. Raft's guarantees hold, and the group elects a leader as usual.
 //   - No such log exists. The group is rolled back: a new replica is created on the source's drive,
-//     and votes for placeholders of the other voters (see forcequorum.go). All earlier raft IDs count
-//     as removed, so no old replica can rejoin.
+//     and is the only voter.
 
 // RollbackIndexJump skips the indexes that the group may have used after the source was written.
 // Indexes serve as revisions and as the sequence numbers of versions and events, so they must not
 // repeat.
 const RollbackIndexJump = 1 << 36
 
-// rollbackTermJump and rollbackRaftIDJump skip the terms and raft IDs of any forced quorums after the
-// source was written.
-const rollbackTermJump, rollbackRaftIDJump = 64 * forcedTermJump, 1 << 32
+const (
+	// recoveryTermJump skips the terms of any unknown recoveries after the source was written, so that
+	// nodes prefer the new leader even before the other replicas have yielded.
+	recoveryTermJump = 64 * history.TermsPerGeneration
+	// raftIDsPerSecond derives the raft IDs after a recovery from its time. They are therefore higher
+	// than the IDs, and the tombstones, of all histories that the recovery supersedes.
+	raftIDsPerSecond = 1 << 14
+)
 
 // RestoreRequest specifies how to restore a group.
 type RestoreRequest struct {
@@ -43,13 +49,25 @@ type RestoreRequest struct {
 	TargetRaftID uint64
 	// MaxRaftID, MaxTerm and MaxIndex are the highest values that the group is known to have used.
 	MaxRaftID, MaxTerm, MaxIndex uint64
+	// Recovery is the record to store, unless Target is set. Restore adds the source and the start.
+	Recovery history.Recovery
+}
+
+// recover extends the history of the source by the requested recovery, and returns the next raft ID.
+func (request *RestoreRequest) recover(h *history.History) (nextRaftID uint64) {
+	r, s := request.Recovery, &request.Source
+	r.Source, r.Drive, r.SourceTime = string(s.Kind), s.Drive, s.Time
+	r.Start.Index = max(h.Last.Index, request.MaxIndex) + RollbackIndexJump
+	r.Start.Term = history.NextTerm(max(h.Last.Term, request.MaxTerm), recoveryTermJump, rand.Uint64())
+	h.Recover(r)
+	return max(request.MaxRaftID+raftIDsPerSecond, uint64(max(r.Time.Unix(), 0))*raftIDsPerSecond)
 }
 
 // Restore reads a source on a local drive into a replica. Nothing is replaced until the entire
 // source has been read and verified. If it cannot be read, Sources reports the failure from then
 // on. The state is durable once the replica is no longer reported as stateless.
 //
-// A rollback must be requested on only one drive, or the group would have two leaders.
+// If a group is recovered on several drives, the last recovery prevails once the replicas meet.
 func (h *Host) Restore(ctx context.Context, request RestoreRequest) error {
 	s := &request.Source
 	l := h.driveLoop(s.Drive)
@@ -57,6 +75,12 @@ func (h *Host) Restore(ctx context.Context, request RestoreRequest) error {
 		return kind.New(kind.NotFound, "replica: drive %s not found on this host", s.Drive)
 	}
 	defer l.leave()
+	if request.Target.IsZero() && request.Recovery.ID == "" {
+		return ErrOldCoordinator
+	}
+	if s.Kind == RunningVoter || s.Kind == RunningStandby {
+		return l.await(ctx, func(done func(error)) { l.forceQuorum(&request, done) })
+	}
 	found, err := l.findSources()
 	if err != nil {
 		return err
@@ -99,68 +123,42 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 		m.Snapshot = newSnapshot(stream.at, stream.config)
 		return l.host.transport.Stream(ctx, SnapshotHeader{Group: s.Group, From: s.Drive, To: request.Target, Message: m}, nextChunk)
 	}
-	staged := &stagedRange{l.newRangeID(), history.EntryID{
-		Index: max(stream.at.Index, request.MaxIndex) + RollbackIndexJump, Term: max(stream.at.Term, request.MaxTerm) + rollbackTermJump,
-	}}
+	h := history.History{Lineage: stream.config.Lineage, Last: stream.at}
+	request.MaxRaftID = max(request.MaxRaftID, stream.config.Next)
+	config := raftgroup.NewConfig(request.recover(&h), []id.Drive{s.Drive})
+	config.Lineage = h.Lineage
+	staged := &stagedRange{l.newRangeID(), h.Last}
 	if err := l.stageSnapshot(ctx, SnapshotHeader{Group: s.Group}, staged, nextChunk); err != nil {
 		l.scheduleSweep(staged.rangeID)
 		return err
 	}
-	config := rollbackConfig(stream.config, s.Drive, request.MaxRaftID)
-	err, ok := runOnLoop(ctx, l, func(l *loop) error {
-		err := ctx.Err() // the caller may have chosen another drive by now
-		if err == nil {
-			err = l.rollBack(s.Group, staged, config)
-		}
-		if err != nil {
+	return l.await(ctx, func(done func(error)) {
+		old, raftID := l.replicas[s.Group], config.Conf.Voters[0]
+		changed := l.halted[s.Group].busy || raftID <= l.tombstones[s.Group].RaftID ||
+			old != nil && (old.id >= raftID || old.isIntactMember() || l.hasActiveLeader(old))
+		if changed || !l.yield(s.Group, &h, func() { done(l.rollBack(s.Group, staged, config)) }) {
 			l.scheduleSweep(staged.rangeID)
+			done(kind.New(kind.Conflict, "replica: group %d has changed on drive %s since the restore was planned", s.Group, l.drive.ID))
 		}
-		return err
 	})
-	if !ok {
-		return kind.New(kind.Unavailable, "replica: drive %s is not responding", s.Drive)
-	}
-	return err
 }
 
-// rollbackConfig returns a configuration with new raft IDs and as many voters as old. The first
-// voter is on the given drive.
-func rollbackConfig(old *raftgroup.Config, first id.Drive, maxRaftID uint64) *raftgroup.Config {
-	drives := []id.Drive{first}
-	for _, d := range old.MemberDrives(old.Conf.Voters) {
-		if len(drives) < len(old.Conf.Voters) && !slices.Contains(drives, d) {
-			drives = append(drives, d)
-		}
-	}
-	return raftgroup.NewConfig(max(old.Next, maxRaftID)+rollbackRaftIDJump, drives)
-}
-
-// rollBack replaces the group's replica on this drive, if any, with the first voter of config. After
-// a crash, the new replica either is complete or has no state, and the old state is then unchanged.
+// rollBack creates the only voter of config. The group's previous replica on this drive must have
+// yielded. After a crash, the new replica either is complete or has no state, and the old state is
+// then unchanged.
 func (l *loop) rollBack(group uint32, staged *stagedRange, config *raftgroup.Config) error {
-	old, raftID := l.replicas[group], config.Conf.Voters[0]
-	if raftID <= l.tombstones[group].RaftID || old != nil && (old.id >= raftID || old.isIntactMember() || old.refilling || l.hasActiveLeader(old)) {
-		return kind.New(kind.Conflict, "replica: group %d has changed on drive %s since the restore was planned", group, l.drive.ID)
-	}
 	r := &replica{
-		group: group, id: raftID, config: raftgroup.EmptyConfig(), lostMembers: map[uint64]bool{},
+		group: group, id: config.Conf.Voters[0], config: raftgroup.EmptyConfig(),
 		hard: raftlog.HardState{Term: staged.at.Term, Commit: staged.at.Index},
 		st:   &raftlog.Storage{Log: l.log, CacheLimit: l.cfg.CacheBytes, Base: staged.at},
 	}
 	r.st.SnapshotFunc = r.snapshotMetadata
-	if old != nil {
-		l.stopReplica(old)
-	}
-	// The range of the old state becomes an orphan, and is deleted after the next start.
+	// Unless it was kept, the old range becomes an orphan, and is deleted after the next start.
 	if err := l.restoreWithoutState(r, &raftstate.State{}); err != nil {
 		return err
 	}
 	delete(l.halted, group)
 	l.writeStorageMessage(r, &pb.Message{}, &staged.at)
-	for _, placeholder := range config.Conf.Voters[1:] {
-		r.lostMembers[placeholder] = false
-	}
-	l.saveLostMembers(r, nil) // flushed together with the state
 	r.refilling = true
 	l.queueInstall(r, &installJob{staged: staged, config: config})
 	return nil

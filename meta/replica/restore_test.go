@@ -1,7 +1,6 @@
 package replica_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"testing"
@@ -83,7 +82,7 @@ func testRollback(t *testing.T, seed uint64) {
 			if source.Group != 1 {
 				continue
 			}
-			if err := s.host(0).Restore(t.Context(), replica.RestoreRequest{Source: source, MaxRaftID: old.RaftID}); err != nil {
+			if err := s.host(0).Restore(t.Context(), replica.RestoreRequest{Source: source, MaxRaftID: old.RaftID, Recovery: newRecovery(s.drives[0].ID, s.drives[1].ID)}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -96,56 +95,10 @@ func testRollback(t *testing.T, seed uint64) {
 	s.start(2)
 	s.waitForLeader(1)
 	s.checkKeys(30)
-	s.waitUntil("the placeholders are replaced", 5*time.Minute, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-		defer cancel()
-		missing := s.missingInGroup(1)
-		for _, m := range missing {
-			_ = s.host(s.waitForLeader(1)).MoveReplica(ctx, 1, m.Drive, m.Drive)
-		}
-		return len(missing) == 0
-	})
+	s.grow(3)
 	s.waitEqual(1)
 	s.crash(0)
 	s.checkKeys(30)
-}
-
-// Two of three voters are offline during a rollback. Together they could elect a second leader.
-func TestAddDriveRejectsAbandonedReplicas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		s := newCustomSim(t, 1, 3, 1, 3, 1, func(s *sim) { s.cfg.Logger = testLogger(t) })
-		s.putKeys(1, 30)
-		s.waitEqual(1)
-		s.drives[0].KV.Flush(t.Context(), s.drives[0].KV.Begin(false).Version())
-		add := func(i int) error {
-			handle := s.drives[i].Handle()
-			handle.GroupStatus = s.host(0).Status
-			return s.host(i).AddDrive(t.Context(), handle)
-		}
-		if err := errors.Join(s.host(1).RemoveDrive(s.drives[1].ID), add(1)); err != nil {
-			t.Fatalf("before the rollback: %v", err)
-		}
-		for _, i := range []int{1, 2} {
-			if err := s.host(i).RemoveDrive(s.drives[i].ID); err != nil {
-				t.Fatal(err)
-			}
-		}
-		s.crash(0)
-		s.drives[0].KV.AutoFlush, s.drives[0].Disk = 1, replicatest.NewDisk()
-		s.start(0)
-		if err := s.host(0).Restore(t.Context(), replica.RestoreRequest{Source: s.findSource(1), MaxRaftID: 3}); err != nil {
-			t.Fatal(err)
-		}
-		for range 2 { // before and after the election
-			for _, i := range []int{1, 2} {
-				if err := add(i); !errors.Is(err, replica.ErrAbandoned) {
-					t.Fatalf("AddDrive = %v, want ErrAbandoned", err)
-				}
-			}
-			s.waitForLeader(1)
-			time.Sleep(time.Second)
-		}
-	})
 }
 
 // findSource returns the first source of a group on host 0.
@@ -160,7 +113,7 @@ func (s *sim) findSource(group uint32) replica.Source {
 	return replica.Source{}
 }
 
-// A rollback to an older source would delete the state that could not be read.
+// A rollback to an older source would replace the state that could not be read.
 func TestUnreadableDatabaseCountsAsUnsearched(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newCustomSim(t, 1, 1, 1, 1, 1, func(s *sim) { s.cfg.Logger = testLogger(t) })

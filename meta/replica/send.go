@@ -34,10 +34,14 @@ func (b *sendBuffer) flush(t Transport) {
 // sendRaftMessage sends an outgoing Raft message, or delays it if it is not urgent.
 func (l *loop) sendRaftMessage(r *replica, m *pb.Message) {
 	to := m.GetTo()
-	if l.respondForLostMember(r, m) {
-		return
-	}
 	switch m.GetType() {
+	case pb.MsgVote:
+		if m.GetTerm() < r.hard.Term { // the election was replaced; see step
+			return
+		}
+		if r.respectsLease {
+			m.Context = nil // marks a leadership transfer
+		}
 	case pb.MsgSnap:
 		l.sendSnapshot(r, m)
 		return
@@ -86,7 +90,7 @@ func (l *loop) bufferMessage(r *replica, m *pb.Message) {
 	if !ok {
 		return
 	}
-	l.out.add(Message{
+	l.send(Message{
 		Group: r.group, From: l.drive.ID, To: drive, Raft: m,
 		Learner: r.isLeader() && r.config.IsLearner(m.GetTo()),
 	})

@@ -9,6 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -45,7 +46,6 @@ type sim struct {
 	extraLatency func(from, to int) time.Duration
 	// dropLearnerMessages makes the network drop all messages to learners.
 	dropLearnerMessages atomic.Bool
-	oldRelease          atomic.Bool // drops the removal notices that releases up to 0.4.0 ignore
 
 	leaders leaderWatch
 	moved   int
@@ -210,7 +210,6 @@ func (st simTransport) Send(msgs []replica.Message) {
 		to := st.index(m.To)
 		s.mu.Lock()
 		lost := s.cut[[2]int{st.from, to}] || s.rng.Float64() < s.loss || m.Learner && s.dropLearnerMessages.Load()
-		lost = lost || m.Generation > 0 && s.oldRelease.Load()
 		twice := s.loss > 0 && s.rng.Float64() < s.loss
 		var delay [2]time.Duration
 		if s.delay > 0 {
@@ -328,7 +327,7 @@ var becameLeader = regexp.MustCompile(`became leader at term (\d+)$`)
 func (w leaderWatch) Enabled(context.Context, slog.Level) bool { return true }
 
 func (w leaderWatch) Handle(ctx context.Context, r slog.Record) error {
-	if r.Message == "metadata replica is lost; rebuilding it" {
+	if r.Message == "metadata replica is lost; rebuilding it" || strings.Contains(r.Message, "quarantined") {
 		var what []string
 		r.Attrs(func(a slog.Attr) bool { what = append(what, a.String()); return true })
 		w.t.Errorf("a replica was lost: %s", what)
@@ -365,15 +364,15 @@ type op struct {
 	value      string
 }
 
-// history collects operations for checking at the end of a test.
-type history struct {
+// opHistory collects operations for checking at the end of a test.
+type opHistory struct {
 	mu  sync.Mutex
 	ops []op
 	// unknown is the number of writes whose outcome is unknown.
 	unknown int
 }
 
-func (h *history) add(o op) {
+func (h *opHistory) add(o op) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.ops = append(h.ops, o)
@@ -382,7 +381,7 @@ func (h *history) add(o op) {
 // checkLinearizable verifies that every register is linearizable. Log indexes order the writes, and
 // each read follows the write it observed. It remains to check that this order respects real time:
 // an operation that starts after another has finished must not be ordered before it.
-func (h *history) checkLinearizable(t testing.TB) {
+func (h *opHistory) checkLinearizable(t testing.TB) {
 	byKey := map[string][]op{}
 	for _, o := range h.ops {
 		k := fmt.Sprintf("group %d key %s", o.group, o.key)
@@ -410,7 +409,7 @@ func (h *history) checkLinearizable(t testing.TB) {
 }
 
 // runWorker runs random puts and gets until ctx is done. Every written value is unique.
-func (s *sim) runWorker(ctx context.Context, name int, h *history) {
+func (s *sim) runWorker(ctx context.Context, name int, h *opHistory) {
 	c, err := client.New(client.Config{Host: simRouter{s}, Timeout: 15 * time.Second})
 	if err != nil {
 		s.t.Error(err)

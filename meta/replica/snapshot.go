@@ -291,6 +291,7 @@ func (l *loop) startInstall(r *replica, m *pb.Message) {
 	}
 	job := &installJob{staged: r.staged, config: config, message: m}
 	r.staged, r.installing, r.stateLost, r.config = nil, true, false, config
+	r.resetHistory(job.staged.at)
 	l.queueInstall(r, job)
 }
 

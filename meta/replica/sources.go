@@ -34,6 +34,11 @@ type Archive interface {
 type SourceKind string
 
 const (
+	// RunningVoter and RunningStandby are running replicas. Host.Sources does not list them.
+	RunningVoter   SourceKind = "replica"
+	RunningStandby SourceKind = "standby"
+	// KeptReplica is a replica of another history; see kept.go.
+	KeptReplica SourceKind = "kept_replica"
 	// StoppedReplica is the state in a drive's KV of a replica that cannot run, typically because its
 	// log was lost.
 	StoppedReplica SourceKind = "stopped_replica"
@@ -56,6 +61,8 @@ type Source struct {
 	Index  uint64     `json:"index"`
 	Term   uint64     `json:"term"`
 	Voters []id.Drive `json:"voters,omitempty"`
+	// History is not included in reports to the operator.
+	History *history.History `json:"history,omitempty"`
 	// Error is the reason why the copy is unusable, if any. Most damage is found only by Restore.
 	Error string `json:"error,omitempty"`
 	// FailedReads is the number of restores that could not read the copy, but found no corruption.
@@ -159,6 +166,11 @@ func (l *loop) findSources() ([]Source, error) {
 	if err != nil && !kind.Is(err, kind.Corrupt) { // a rollback would delete the states that were not found
 		return nil, err
 	}
+	for _, k := range *l.kept.Load() {
+		if st, err := k.State(); st != nil && err == nil {
+			found = append(found, describeSource(Source{Kind: KeptReplica, Time: k.LastChange}, k.Group, st.Applied, st.Config))
+		}
+	}
 	if l.drive.Archive != nil {
 		found = append(append(found, l.listDatabases()...), l.listBackups()...)
 	}
@@ -201,7 +213,9 @@ func (l *loop) listStates(database Source, skip map[uint32]bool) (found []Source
 	for group := uint32(0); err == nil && group <= l.cfg.Groups; group++ {
 		var st *raftstate.State
 		if st, err = raftstate.Load(txn, group); st != nil && st.Applied.Index > 1 && !skip[group] { // index 1 is the empty state
-			found = append(found, describeSource(database, group, st.Applied, st.Config))
+			s := describeSource(database, group, st.Applied, st.Config)
+			s.Time = cmp.Or(s.Time, st.LastChange)
+			found = append(found, s)
 		}
 		err = cmp.Or(err, txn.Err())
 	}
@@ -231,11 +245,12 @@ func (l *loop) listBackups() (found []Source) {
 
 func describeSource(s Source, group uint32, at history.EntryID, config *raftgroup.Config) Source {
 	s.Group, s.Index, s.Term, s.Voters = group, at.Index, at.Term, config.MemberDrives(config.Conf.Voters)
+	s.History = &history.History{Lineage: config.Lineage, Last: at}
 	return s
 }
 
 func (l *loop) openDatabase(ctx context.Context, s *Source) (raftstate.ReadTxn, error) {
-	if s.Kind == StoppedReplica {
+	if s.Kind == StoppedReplica || s.Kind == KeptReplica {
 		return l.drive.KV.Begin(false), nil
 	}
 	return l.drive.Archive.OpenDatabase(ctx, s.Path)
@@ -268,7 +283,12 @@ func (l *loop) openSource(ctx context.Context, s *Source) (*sourceStream, error)
 		return nil, err
 	}
 	st, err := raftstate.Load(txn, s.Group)
-	if err == nil && st == nil {
+	for _, k := range *l.kept.Load() {
+		if s.Kind == KeptReplica && k.Group == s.Group && k.Applied == (history.EntryID{Index: s.Index, Term: s.Term}) {
+			st, err = k.State()
+		}
+	}
+	if err == nil && (st == nil || s.Kind == KeptReplica && st.Applied.Term != s.Term) {
 		err = fmt.Errorf("replica: the state of group %d no longer exists", s.Group)
 	}
 	if err != nil {

@@ -15,7 +15,7 @@ import (
 )
 
 // Standbys. A standby is a permanent learner. It keeps a copy of its group on a slow disk, from
-// which the group can be recovered if all voters are lost (see promoteForcedStandby). No commit
+// which the group can be recovered if all voters are lost (see forcequorum.go). No commit
 // waits for a standby, so a drive collects the entries of all its standbys and writes them with one
 // fdatasync per interval. If the leaders batched the entries instead, the drive would sync
 // separately for each group.
@@ -90,7 +90,6 @@ func (l *loop) trackStandbys(r *replica) {
 		}
 		s, known := r.standbys[raftID]
 		switch {
-		case r.votesOnBehalfOf(raftID): // its acknowledgments are the leader's own
 		case p.Match >= commit:
 			s = standbyProgress{commit, l.tick, l.tick}
 		case !known:
@@ -135,42 +134,6 @@ func (h *Host) StandbyLag(group uint32) time.Duration {
 // isFallback reports whether d is a data drive in a cluster that has metadata drives. Voters on
 // such a drive avoid leadership and are the last choice for a quorum.
 func (l *loop) isFallback(d id.Drive) bool { return l.cfg.IsFallback != nil && l.cfg.IsFallback(d) }
-
-// promoteForcedStandby takes the next step in making a standby a voter after ForceQuorum. Raft does
-// not let a learner campaign, so the standby acts on behalf of the lost leader: it appends entries
-// to its own log and commits them. The first entry commits the existing log, and the last one
-// promotes the standby. The other members later receive these entries like any others.
-func (l *loop) promoteForcedStandby(r *replica) {
-	if len(r.lostMembers) == 0 || !r.config.IsStandby(r.id) || !slices.ContainsFunc(r.config.Voters(), r.votesOnBehalfOf) {
-		return
-	}
-	l.processAllReady(r)
-	// Wait until r.config reflects all committed entries.
-	if r.lead != raft.None || r.installing || r.raftApplied < r.hard.Commit || !r.config.IsStandby(r.id) {
-		return
-	}
-	last := r.st.LastID()
-	entry := &pb.Entry{Index: new(last.Index + 1), Term: new(r.hard.Term)}
-	if r.hard.Commit == last.Index {
-		change := &pb.ConfChangeV2{} // leaves a joint configuration
-		if !r.config.IsJoint() {
-			change.Changes = singleChange(pb.ConfChangeAddNode, r.id)
-		}
-		data, err := proto.Marshal(change)
-		if err != nil {
-			l.cfg.Logger.Error("cannot promote a standby replica", "group", r.group, "drive", l.drive.ID, "error", err)
-			return
-		}
-		entry.Type, entry.Data = pb.EntryConfChangeV2.Enum(), data
-	}
-	_ = r.node.Step(&pb.Message{
-		Type: pb.MsgApp.Enum(), From: new(r.id), To: new(r.id), Term: entry.Term,
-		Index: new(last.Index), LogTerm: new(last.Term), Entries: []*pb.Entry{entry}, Commit: entry.Index,
-	})
-	_ = r.node.ForgetLeader()
-	r.campaignAt = l.tick + 1
-	l.markDirty(r)
-}
 
 // lastChangeTime returns the timestamp of the last command in r's log, or the zero time if none of
 // the most recent entries is a command.

@@ -213,7 +213,7 @@ func TestForceQuorumFromStandby(t *testing.T) {
 }
 
 func testForceQuorumFromStandby(t *testing.T, seed uint64) {
-	s, voters, standbys, free := newStandbySim(t, seed, 1+2*int(seed%2), func(*sim) {})
+	s, voters, standbys, free := newStandbySim(t, seed, 1+2*int(seed%2), allowLosses)
 	if seed%3 == 0 {
 		s.crash(standbys[0])
 	}
@@ -251,7 +251,7 @@ func testForceQuorumFromStandby(t *testing.T, seed uint64) {
 	s.putKeys(1, 50)
 	if seed%3 == 0 { // the abandoned standby must not rejoin
 		s.start(standbys[0])
-		s.waitUntil("the abandoned standby is removed", time.Minute, func() bool { return len(s.hostsWithRole(replica.Standby)) == 0 })
+		s.waitUntil("the abandoned standby is removed", time.Minute, func() bool { return !s.hasReplicas(standbys[0]) })
 	}
 	s.close()
 }

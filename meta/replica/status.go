@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"go.etcd.io/raft/v3"
-
 	"holdfast/internal/id"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/raftstate"
@@ -95,13 +93,7 @@ func runOnLoop[T any](ctx context.Context, l *loop, f func(*loop) T) (T, bool) {
 func (l *loop) groupStatuses() (statuses []raftgroup.GroupStatus) {
 	for group, r := range l.replicas {
 		g := raftgroup.GroupStatus{Group: group}
-		// Report a superseded quorum as failed, or it would hide a loss of quorum in the newer generation.
-		if r.lead != raft.None && l.isSuperseded(r) {
-			g.Replicas = []raftgroup.ReplicaStatus{{Drive: l.drive.ID, RaftID: r.id, Failed: ErrAbandoned.Error()}}
-			statuses = append(statuses, g)
-			continue
-		}
-		if v := l.leaderView(r); v != nil {
+		if v := l.leaderView(r); v != nil && !l.isSuperseded(r) {
 			g = v.GroupStatus
 		}
 		r.updateGap()
@@ -109,17 +101,17 @@ func (l *loop) groupStatuses() (statuses []raftgroup.GroupStatus) {
 		g.Replicas = []raftgroup.ReplicaStatus{{
 			Drive: l.drive.ID, RaftID: r.id, Leader: r.lead, Term: r.hard.Term,
 			Applied: r.applied.Load(), First: r.st.Base.Index + 1, Last: r.st.Last(), LastTerm: lastTerm, Stateless: r.stateLost, Voters: r.config.MemberDrives(r.config.Voters()),
-			VotesFor: r.config.MemberDrives(slices.DeleteFunc(r.config.Voters(), func(v uint64) bool { return !r.votesOnBehalfOf(v) })),
+			Outdated: r.outdated && l.isBehind(r),
 			Gap:      r.gap != nil, Standbys: r.config.MemberDrives(r.config.Standbys),
 			Receiving: r.isReceivingState(), Mismatched: r.refill.mismatched,
 		}}
-		if r.config.IsStandby(r.id) && r.lead == raft.None {
-			g.Replicas[0].LastChange = r.lastChangeTime()
+		if !r.isLeader() && !l.hasActiveLeader(r) {
+			g.Replicas[0].LastChange, g.Replicas[0].History = r.lastChangeTime(), new(r.history)
 		}
 		statuses = append(statuses, g)
 	}
 	for group, halted := range l.halted {
-		failed := raftgroup.ReplicaStatus{Drive: l.drive.ID, RaftID: halted.raftID, Failed: halted.err.Error()}
+		failed := raftgroup.ReplicaStatus{Drive: l.drive.ID, RaftID: halted.raftID, Failed: halted.err.Error(), Receiving: halted.busy}
 		statuses = append(statuses, raftgroup.GroupStatus{Group: group, Replicas: []raftgroup.ReplicaStatus{failed}})
 	}
 	return statuses

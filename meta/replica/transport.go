@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 	"holdfast/meta/raftlog"
 )
 
@@ -20,13 +21,16 @@ type Message struct {
 	// Gone, if not zero, is the raft ID of a replica on the receiving drive that was permanently
 	// removed from the group. Exactly one of Gone, Raft and Control is set.
 	Gone uint64
-	// Generation is the generation of the sender of Gone (see forcequorum.go). It is zero in the copy
-	// that is sent for releases up to 0.4.0.
+	// Generation is the generation of the sender of Gone (see history.Generation).
 	Generation uint16
 	// Raft is a Raft protocol message.
 	Raft *pb.Message
 	// Control is a control message, which is handled outside Raft.
 	Control *Control
+	// Stamp summarizes the sender's history, and Checksum is the checksum of the entry Stamp.Last, or 0.
+	// Both are zero in snapshots, in removal notices from other hosts, and from releases up to 0.5.0.
+	Stamp    history.Stamp
+	Checksum uint32
 
 	staged *stagedRange // for MsgSnap, the range that holds the received chunks
 }

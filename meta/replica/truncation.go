@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"math"
 	"slices"
 
@@ -62,7 +63,12 @@ func (l *loop) runMaintenance() {
 		l.maybeTransferLeadership(r, "")
 		l.reportToLeader(r)
 		l.offerState(r)
+		l.renewTerm(r)
+		if r.isLeader() && l.host.groups[r.group].leader.Load() == nil { // a leader with a higher term has yielded
+			l.host.setLeader(l, r)
+		}
 	}
+	maps.DeleteFunc(l.claims, func(_ claimKey, c peerClaim) bool { return l.tick > c.tick+claimTTLTicks })
 	if l.tick%isolationCheckTicks < maintenanceTicks {
 		l.checkIsolatedReplicas()
 	}
@@ -192,6 +198,11 @@ func (l *loop) retentionIndex(r *replica) uint64 {
 func (l *loop) truncateLog(segments []log.SegmentInfo) {
 	if l.checkLogGaps() || l.trim.rewriteSeq > l.durable {
 		return
+	}
+	for _, halted := range l.halted {
+		if halted.busy { // its entries have not been flushed yet
+			return
+		}
 	}
 	var total int64
 	for _, s := range segments {

@@ -35,7 +35,7 @@ func (l *loop) dropDuringVoteDelay(m *Message) bool {
 	switch m.Raft.GetType() {
 	case pb.MsgTimeoutNow:
 		decline := &Control{Kind: LeadershipDecline, From: m.Raft.GetTo(), To: m.Raft.GetFrom()}
-		l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})
+		l.send(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})
 		return true
 	case pb.MsgVote, pb.MsgPreVote:
 		return true

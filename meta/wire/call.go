@@ -34,9 +34,10 @@ const (
 	// term (u64), followed by the encoded command.
 	opProposeInTerm   op = 9
 	opNotifyIfRemoved op = 10 // Request: Raft ID u64, then the drive ID.
-	opForceQuorum     op = 11 // Request: the ID of the surviving drive, then the IDs of the lost drives.
+	opForceQuorum     op = 11 // Sent only by releases up to 0.5.0, and rejected.
 	opSources         op = 12 // Response: the node's []replica.DriveSources as JSON.
 	opRestore         op = 13 // Request: a replica.RestoreRequest as JSON.
+	opEraseKept       op = 14 // Request: a drive ID, then a time in ns (u64).
 )
 
 // isIdempotent reports whether a request can safely be resent to another node.

@@ -1,11 +1,13 @@
 package wire
 
 import (
+	"encoding/json"
 	"fmt"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 	"holdfast/meta/replica"
 )
 
@@ -20,10 +22,12 @@ import (
 //	RemovalCheckRequest  MsgUnreachable     false   drive ID (16)
 //	RemovalCheckReply    MsgUnreachable     false   drive ID (16) | '=' | reason
 //	StateOffer           MsgUnreachable     true    16 zero bytes | '='
+//	ClaimReport          MsgUnreachable     false   16 zero bytes | '!' | history.Claim as JSON
+//	ClaimRequest         MsgUnreachable     false   16 zero bytes | '?' | history.Claim as JSON
 //
 // Release 0.2.0 reads a StateRequest as a LeadershipDecline, which is harmless. A StateOffer also
 // sets the index and the log term. Releases up to 0.4.0 read it as a RemovalCheckReply for an
-// unknown drive, and ignore it.
+// unknown drive, and ignore it. Releases up to 0.5.0 ignore claims for the same reason.
 
 const (
 	// reasonSeparator separates the drive ID from the reason in the Context field of a
@@ -31,6 +35,8 @@ const (
 	reasonSeparator = '='
 	// stateRequestMarker distinguishes a StateRequest from a LeadershipDecline.
 	stateRequestMarker = '='
+	// claimReportMarker and claimRequestMarker take the place of reasonSeparator.
+	claimReportMarker, claimRequestMarker = '!', '?'
 )
 
 // controlToRaft encodes a control message as a Raft message.
@@ -46,6 +52,15 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 	case replica.StateOffer:
 		m.Type, m.Reject, m.Context = pb.MsgUnreachable.Enum(), new(true), []byte{id.Size: reasonSeparator}
 		m.Index, m.LogTerm = new(c.Index), new(c.Term)
+	case replica.ClaimReport, replica.ClaimRequest:
+		claim, err := json.Marshal(c.Claim)
+		if err != nil {
+			return nil, err
+		}
+		m.Type, m.Context = pb.MsgUnreachable.Enum(), append([]byte{id.Size: claimReportMarker}, claim...)
+		if c.Kind == replica.ClaimRequest {
+			m.Context[id.Size] = claimRequestMarker
+		}
 	case replica.ReplicaLost:
 		m.Type = pb.MsgUnreachable.Enum()
 	case replica.RemovalCheckRequest:
@@ -81,6 +96,13 @@ func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 			return nil, fmt.Errorf("%w: drive ID is too short: %d bytes", errMalformedFrame, len(text))
 		case len(text) == id.Size:
 			c.Kind, c.Drive = replica.RemovalCheckRequest, id.Drive(text)
+		case text[id.Size] == claimReportMarker || text[id.Size] == claimRequestMarker:
+			if c.Kind, c.Claim = replica.ClaimReport, new(history.Claim); text[id.Size] == claimRequestMarker {
+				c.Kind = replica.ClaimRequest
+			}
+			if err := json.Unmarshal(text[id.Size+1:], c.Claim); err != nil {
+				return nil, fmt.Errorf("%w: %w", errMalformedFrame, err)
+			}
 		default:
 			c.Kind, c.Drive, c.Reason = replica.RemovalCheckReply, id.Drive(text[:id.Size]), string(text[id.Size+1:])
 		}

@@ -50,6 +50,12 @@
 //	         48 bits, and the sender's generation in the high 16 bits
 //	flag 4   the Raft message is present: a raftpb.Message, which may encode a control message
 //
+// From release 0.6.0, a Raft message starts with the protobuf field 1000, which summarizes the sender's
+// history. Each entry is an index u64 and a term u64:
+//
+//	last committed entry | last entry of the term before it | first term after the last recovery u64
+//	| low half of the XXH3 of the last committed entry's data, or 0, u32
+//
 // The channel "Calls" carries requests from storage nodes and front nodes. Responses may arrive in
 // any order:
 //

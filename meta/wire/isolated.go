@@ -40,7 +40,7 @@ func (r *Router) checkIsolatedReplicas() {
 }
 
 // publishRemoteTerms passes the terms of the cached leaders to the Host. It omits removed nodes,
-// because their generation must not supersede a group that has continued without them.
+// because their leaders must not supersede a group that has continued without them.
 func (r *Router) publishRemoteTerms() {
 	for g := range r.routes {
 		var term uint64

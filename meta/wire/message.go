@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
+	"holdfast/meta/history"
 	"holdfast/meta/raftlog"
 	"holdfast/meta/replica"
 )
@@ -89,7 +91,7 @@ func (e *messageEncoder) add(m *replica.Message) error {
 	}
 	if raft != nil {
 		at := len(e.buf)
-		buf, err := proto.MarshalOptions{}.MarshalAppend(append(e.buf, 0, 0, 0, 0), raft)
+		buf, err := proto.MarshalOptions{}.MarshalAppend(appendStamp(append(e.buf, 0, 0, 0, 0), m), raft)
 		if err != nil || len(buf) > maxFrameSize {
 			*e = mark
 			return errors.Join(fmt.Errorf("wire: cannot encode message of %d bytes for group %d", len(buf)-at, m.Group), err)
@@ -145,7 +147,7 @@ func (d *decoder) readMessage(m *replica.Message) error {
 		return nil
 	}
 	raft := &pb.Message{}
-	if err := proto.Unmarshal(raw, raft); err != nil {
+	if err := proto.Unmarshal(cutStamp(raw, m), raft); err != nil {
 		return fmt.Errorf("%w: %w", errMalformedFrame, err)
 	}
 	var err error
@@ -157,6 +159,34 @@ func (d *decoder) readMessage(m *replica.Message) error {
 		return fmt.Errorf("%w: unexpected message of type %s", errMalformedFrame, m.Raft.GetType())
 	}
 	return nil
+}
+
+// stampPrefix is the protobuf tag of field 1000, followed by stampLen. A stamp is sent as this unknown
+// field of the Raft message, which older releases ignore.
+const stampPrefix, stampLen = "\xc2\x3e\x2c", 5*8 + 4
+
+func appendStamp(b []byte, m *replica.Message) []byte {
+	s := &m.Stamp
+	if *s == (history.Stamp{}) && m.Checksum == 0 {
+		return b
+	}
+	b = append(b, stampPrefix...)
+	for _, n := range [...]uint64{s.Last.Index, s.Last.Term, s.Previous.Index, s.Previous.Term, s.Recovery} {
+		b = binary.LittleEndian.AppendUint64(b, n)
+	}
+	return binary.LittleEndian.AppendUint32(b, m.Checksum)
+}
+
+// cutStamp moves the stamp at the start of an encoded Raft message, if any, to m, and returns the rest.
+func cutStamp(raw []byte, m *replica.Message) []byte {
+	rest, found := bytes.CutPrefix(raw, []byte(stampPrefix))
+	if !found || len(rest) < stampLen {
+		return raw
+	}
+	d, s := newDecoder(rest), &m.Stamp
+	s.Last.Index, s.Last.Term, s.Previous.Index, s.Previous.Term = d.Uint64(), d.Uint64(), d.Uint64(), d.Uint64()
+	s.Recovery, m.Checksum = d.Uint64(), d.Uint32()
+	return d.Rest()
 }
 
 // isPeerMessage reports whether Raft messages of type t may be received from other replicas on the

@@ -2,9 +2,13 @@ package wire
 
 import (
 	"context"
+	"encoding/binary"
 	"encoding/json"
 	"sync"
+	"time"
 
+	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/meta/replica"
 )
 
@@ -38,4 +42,22 @@ func (r *Router) Restore(ctx context.Context, restore replica.RestoreRequest) er
 		return err
 	}
 	return r.runOnNode(ctx, address, request{op: opRestore, group: restore.Source.Group, payload: payload})
+}
+
+// EraseKept calls replica.Host.EraseKept on the node that holds the drive.
+func (r *Router) EraseKept(ctx context.Context, drive id.Drive, notAfter time.Time) error {
+	address, remote := r.cfg.Peers.NodeAddress(drive)
+	if !remote {
+		return r.host.EraseKept(ctx, drive, notAfter)
+	}
+	return r.runOnNode(ctx, address, request{op: opEraseKept, payload: binary.LittleEndian.AppendUint64(drive[:], uint64(notAfter.UnixNano()))})
+}
+
+// runOnNode sends a request whose response has no payload to the node at address.
+func (r *Router) runOnNode(ctx context.Context, address string, req request) error {
+	a, err := r.clientFor(address).do(ctx, req)
+	if err != nil {
+		return kind.Wrap(kind.Unavailable, err, "wire: no response from the node at %s", address)
+	}
+	return a.err()
 }

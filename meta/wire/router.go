@@ -289,7 +289,7 @@ func (r *Router) bindToTerm(peer *peerClient, req request) (request, *replica.Un
 	lost := &replica.UnknownOutcomeError{Group: req.group}
 	if l := s.leader.Load(); req.op == opPropose && l != nil && l.address == peer.address && l.term != 0 {
 		lost.Term = l.term
-		if p := s.committed.Load(); p != nil {
+		if p := s.committed.Load(); p != nil && p.term <= l.term { // a higher term may belong to another history
 			lost.After = p.committed
 		}
 		payload := binary.LittleEndian.AppendUint64(make([]byte, 0, 8+len(req.payload)), l.term)

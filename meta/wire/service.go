@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -34,7 +35,7 @@ type Host interface {
 	Deliver(msgs []replica.Message)
 	ReceiveSnapshot(ctx context.Context, header replica.SnapshotHeader, nextChunk func() ([]byte, error)) error
 	MoveReplica(ctx context.Context, group uint32, from, to id.Drive) error
-	ForceQuorum(ctx context.Context, group uint32, drive id.Drive, lost []id.Drive) error
+	EraseKept(ctx context.Context, drive id.Drive, notAfter time.Time) error
 	Status(ctx context.Context) raftgroup.Status
 	Sources(ctx context.Context) []replica.DriveSources
 	Restore(ctx context.Context, request replica.RestoreRequest) error
@@ -188,15 +189,10 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 		from, to := d.readDrive(), d.readDrive()
 		return nil, h.MoveReplica(ctx, r.group, from, to)
 	case opForceQuorum:
+		return nil, replica.ErrOldCoordinator
+	case opEraseKept:
 		d := newDecoder(r.payload)
-		var drives []id.Drive
-		for d.More() {
-			drives = append(drives, d.readDrive())
-		}
-		if d.Bad || len(drives) < 2 {
-			return nil, kind.New(kind.InvalidArgument, "wire: force quorum request must specify a surviving drive and at least one lost drive")
-		}
-		return nil, h.ForceQuorum(ctx, r.group, drives[0], drives[1:])
+		return nil, h.EraseKept(ctx, d.readDrive(), time.Unix(0, int64(d.Uint64())))
 	case opNotifyIfRemoved:
 		d := newDecoder(r.payload)
 		isolated := replica.IsolatedReplica{Group: r.group, RaftID: d.Uint64(), Drive: d.readDrive()}

@@ -3,6 +3,7 @@
 package replicatest
 
 import (
+	"slices"
 	"sync"
 
 	"holdfast/internal/id"
@@ -78,4 +79,18 @@ func (d *Drive) Restart() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.failed = nil
+}
+
+// Snapshot copies the contents of a crashed drive. The returned function restores them, and also
+// requires a crashed drive.
+func (d *Drive) Snapshot() (restore func()) {
+	values, version := map[string][]memVersion{}, d.KV.flushed
+	for key, versions := range d.KV.values {
+		values[key] = slices.Clone(versions)
+	}
+	records, segment, used := slices.Clone(d.Disk.records), d.Disk.segment, d.Disk.used
+	return func() {
+		d.KV.values, d.KV.version, d.KV.flushed, d.KV.keysStale = values, version, version, true
+		d.Disk.records, d.Disk.segment, d.Disk.used = records, segment, used
+	}
 }

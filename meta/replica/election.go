@@ -1,0 +1,115 @@
+package replica
+
+import (
+	"math/rand/v2"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"holdfast/meta/history"
+)
+
+// Elections between copies. Raft's elections are safe only if no voter ever goes back in time. Two
+// additions cover drives that were restored from a snapshot:
+//
+//   - A candidate campaigns for a random term, so that no copy of the group can use the same term.
+//   - A replica does not lead if it lacks an entry that another replica has committed. It could win
+//     only if a quorum has lost that entry.
+
+// aheadTTLTicks is how long a remote replica that is ahead can prevent an election after its last
+// message.
+const aheadTTLTicks = 50
+
+// step passes m to Raft. If that starts an election, it replaces the election before any vote request
+// is sent (see sendRaftMessage).
+func (l *loop) step(r *replica, m *pb.Message) {
+	defer l.markDirty(r)
+	if t := m.GetType(); t != pb.MsgPreVoteResp && t != pb.MsgTimeoutNow {
+		_ = r.node.Step(m) // an error only means that Raft ignored the message
+		return
+	}
+	if r.outdated = r.outdated && l.isBehind(r); r.outdated {
+		return
+	}
+	term := r.node.BasicStatus().GetTerm()
+	_ = r.node.Step(m)
+	switch now := r.node.BasicStatus(); {
+	case now.RaftState != raft.StateCandidate || now.GetTerm() == term:
+	case l.isBehind(r):
+		l.markOutdated(r)
+	case history.IsRandomTerm(term) || l.cfg.RandomTerms():
+		r.campaignForRandomTerm(m.GetType() == pb.MsgTimeoutNow)
+	}
+}
+
+// enterTerm makes r a follower in a higher term, which is always safe.
+func (r *replica) enterTerm(term uint64) {
+	_ = r.node.Step(&pb.Message{Type: pb.MsgAppResp.Enum(), From: new(r.id), To: new(r.id), Term: new(term)})
+}
+
+// campaignForRandomTerm starts an election without a pre-vote. r must lead or have won a pre-vote. Unless
+// the election is a leadership transfer, members that still have a leader ignore it.
+func (r *replica) campaignForRandomTerm(transfer bool) {
+	r.respectsLease = !transfer
+	term := history.NextTerm(r.node.BasicStatus().GetTerm(), 1, rand.Uint64()) - 1 // Raft adds 1
+	r.enterTerm(term)
+	_ = r.node.Step(&pb.Message{Type: pb.MsgTimeoutNow.Enum(), From: new(r.id), To: new(r.id), Term: new(term)})
+}
+
+// renewTerm makes a leader move its group to a random term once the protocol level allows that.
+// All later terms are random too, even if they start before the level is known.
+func (l *loop) renewTerm(r *replica) {
+	if r.isLeader() && !history.IsRandomTerm(r.hard.Term) && !r.isBusy() && l.cfg.RandomTerms() {
+		if l.processAllReady(r); r.isLeader() {
+			r.campaignForRandomTerm(true)
+			l.processAllReady(r)
+		}
+	}
+}
+
+// lacks reports whether a committed entry is missing from the log of r.
+func (r *replica) lacks(committed history.EntryID) bool {
+	return committed.Index > r.history.Last.Index && committed.Term != 0 && !r.st.ContinuesFrom(committed)
+}
+
+// isBehind reports whether another replica has committed an entry that r lacks.
+func (l *loop) isBehind(r *replica) bool {
+	own := l.claim(r)
+	for _, peer := range l.localClaims(r) {
+		if v := history.Judge(own, peer); v == history.Yield || v == history.Cooperate && r.lacks(peer.History.Last) {
+			return true
+		}
+	}
+	return l.tick < r.aheadUntil && r.lacks(r.ahead)
+}
+
+// markOutdated makes a candidate or leader that is behind step down, and stops its campaigns.
+func (l *loop) markOutdated(r *replica) {
+	r.outdated = true
+	r.enterTerm(r.node.BasicStatus().GetTerm() + 1)
+	l.cfg.Logger.Error("a metadata replica cannot lead, because a quorum of its group has gone back in time, probably to a snapshot; "+
+		"if the group stays without a leader, run `holdfast admin revive` to continue from the newest replica", "drive", l.drive.ID, "group", r.group)
+}
+
+// observeCommit records an entry that a replica of the same history has committed. It returns false
+// if the replica is ahead of its leader r, whose Raft node must not see such a replica's responses.
+func (l *loop) observeCommit(r *replica, committed history.EntryID) bool {
+	if !r.lacks(committed) {
+		return true
+	}
+	if l.tick >= r.aheadUntil || committed.Index >= r.ahead.Index {
+		r.ahead, r.aheadUntil = committed, l.tick+aheadTTLTicks
+	}
+	if !r.isLeader() || committed.Term > r.hard.Term {
+		return true
+	}
+	switch l.processAllReady(r); {
+	case !r.isLeader():
+	case r.history.Last.Term == r.hard.Term && history.IsRandomTerm(r.hard.Term):
+		r.campaignForRandomTerm(true) // the leader's memory was restored; ending its term reveals the fork
+	default:
+		l.markOutdated(r)
+	}
+	l.processAllReady(r)
+	return false
+}
