@@ -90,6 +90,9 @@ func newForkedSim(t *testing.T, seed uint64, between, after int) *sim {
 		s.put(key)
 	}
 	run("between", between, 0, 1)
+	if between > 1 { // otherwise the other history is only in the log
+		s.drives[0].KV.Flush(t.Context(), s.drives[0].KV.Begin(false).Version())
+	}
 	s.restartOnly()
 	restore1()
 	restore2()
