@@ -15,6 +15,7 @@ import (
 	"holdfast/cluster/reopen"
 	"holdfast/internal/kind"
 	"holdfast/internal/quantity"
+	"holdfast/meta/replica"
 	"holdfast/node/drive"
 )
 
@@ -42,6 +43,8 @@ const (
 	adviceWait = "The node attaches the drive automatically when it is ready"
 	// adviceEmpty is the advice for an empty directory.
 	adviceEmpty = "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory"
+	// adviceLapsed is the advice for a drive with a recovery that was put aside.
+	adviceLapsed = "Save any objects that you need from it with `holdfast rescue`, and erase it. To continue from this drive instead, start the server without the other drives"
 	// adviceKept is the advice for a drive whose damaged metadata could not be set aside.
 	adviceKept = "Do not erase the drive. It is rebuilt automatically once its groups are healthy on other drives; if they cannot be, run `holdfast admin revive`"
 	// adviceLastCopy replaces adviceKept if the server cannot open any drive.
@@ -53,6 +56,8 @@ func retryAdvice(err error) string {
 	switch {
 	case errors.Is(err, drive.ErrIndispensable):
 		return adviceKept
+	case errors.Is(err, replica.ErrLapsedRecovery):
+		return adviceLapsed
 	case errors.Is(err, errDirEmpty):
 		return adviceEmpty
 	case errors.Is(err, errNotResponding):

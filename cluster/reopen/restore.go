@@ -172,7 +172,7 @@ func (o *Opener) acquireSlot(ctx context.Context) (release func(), err error) {
 
 // IsPermanent reports whether err, returned from opening a drive, cannot be fixed by retrying.
 func IsPermanent(err error) bool {
-	reasons := []error{replica.ErrClosed, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
+	reasons := []error{replica.ErrClosed, replica.ErrLapsedRecovery, drive.ErrLocked, drive.ErrNotFormatted, drive.ErrWrongCluster, drive.ErrFormat}
 	return slices.ContainsFunc(reasons, func(reason error) bool { return errors.Is(err, reason) })
 }
 

@@ -1,6 +1,10 @@
 package history
 
-import "cmp"
+import (
+	"cmp"
+	"slices"
+	"time"
+)
 
 // Claim holds the facts about a replica that decide whether it may run.
 type Claim struct {
@@ -53,6 +57,35 @@ func Judge(self, peer *Claim) Verdict {
 		return Yield
 	}
 	return Ignore
+}
+
+// Use describes when a replica of a group last accepted a change.
+type Use struct {
+	Group      uint32
+	History    History
+	LastChange time.Time
+}
+
+// HasLapsed reports whether the latest recovery of h was put aside: a history that it superseded has
+// accepted changes after the recovered history was last used. all must describe every replica of every
+// group, and the two histories must not have been able to run at the same time.
+func HasLapsed(h *History, all []Use) bool {
+	recovery := h.LastRecovery()
+	if recovery.ID == "" {
+		return false
+	}
+	lastUsed, recovered := recovery.Time, map[uint32]*History{}
+	for _, u := range all {
+		if slices.ContainsFunc(u.History.Recoveries, func(r Recovery) bool { return r.ID == recovery.ID }) {
+			if recovered[u.Group] = &u.History; u.LastChange.After(lastUsed) {
+				lastUsed = u.LastChange
+			}
+		}
+	}
+	return slices.ContainsFunc(all, func(u Use) bool {
+		r := recovered[u.Group]
+		return r != nil && u.LastChange.After(lastUsed) && CompareRecoveries(r, &u.History) > 0 && Diverged(r, &u.History)
+	})
 }
 
 // Stamp is a summary of a History that is small enough to accompany every message.

@@ -6,7 +6,6 @@ import (
 	"math"
 	"runtime/debug"
 	"sync"
-	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
@@ -224,7 +223,7 @@ func (a *applier) applyInTxn(jobs []applyJob, maxEntries int) (int, error) {
 			n++
 		}
 		last := j.entries[k-1]
-		if err := raftstate.SaveApplied(txn, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}, j.r.lastChange); err != nil {
+		if err := raftstate.SaveApplied(txn, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}, j.r.lastAppliedTime()); err != nil {
 			if errors.Is(err, raftstate.ErrTxnTooBig) && n > 1 {
 				return n - 1, err
 			}
@@ -296,7 +295,7 @@ func (a *applier) applyEntry(s *raftstate.RangeStore, j *applyJob, e *pb.Entry) 
 		j.r.deleted.Observe(c.Cmd, res)
 		a.sampleDeletion(j.r, c.Cmd)
 		if c.Cmd.NowMs > 0 {
-			j.r.lastChange = time.UnixMilli(c.Cmd.NowMs).UTC()
+			j.r.lastChange.Store(c.Cmd.NowMs)
 		}
 	}
 	return res, err

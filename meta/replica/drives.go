@@ -34,11 +34,7 @@ func (h *Host) openDrives() (opened []*openedDrive, startSlow func()) {
 		d := h.cfg.Drives[i]
 		o, err := openDrive(h, d)
 		if all[i] = o; err != nil {
-			h.cfg.Logger.Error("cannot start the metadata replicas of a drive", "drive", d.ID, "error", err)
-			h.driveErrors.Store(d.ID, err)
-			if d.Fail != nil {
-				d.Fail(err)
-			}
+			h.failDrive(d, err)
 		}
 		return err == nil
 	})
@@ -55,10 +51,21 @@ func (h *Host) openDrives() (opened []*openedDrive, startSlow func()) {
 			go func() {
 				defer done()
 				if <-replayed; all[i] != nil {
-					_ = h.startDrive(all[i]) // fails only if the host is stopping
+					if err := h.startDrive(all[i]); errors.Is(err, ErrLapsedRecovery) { // or else the host is stopping
+						h.failDrive(h.cfg.Drives[i], err)
+					}
 				}
 			}()
 		}
+	}
+}
+
+// failDrive takes a drive offline whose replicas cannot be started.
+func (h *Host) failDrive(d DriveHandle, err error) {
+	h.cfg.Logger.Error("cannot start the metadata replicas of a drive", "drive", d.ID, "error", err)
+	h.driveErrors.Store(d.ID, err)
+	if d.Fail != nil {
+		d.Fail(err)
 	}
 }
 
@@ -87,7 +94,9 @@ func (h *Host) AddDrive(ctx context.Context, d DriveHandle) error {
 // startDrive starts the replicas of a drive on a running host.
 func (h *Host) startDrive(o *openedDrive) error {
 	d := o.l.drive
-	o.restoreReplicas()
+	if o.restoreReplicas(); len(h.findLapsed(o)) > 0 {
+		return errors.Join(ErrLapsedRecovery, o.l.log.Close())
+	}
 	h.mu.Lock()
 	if h.stopping {
 		h.mu.Unlock()

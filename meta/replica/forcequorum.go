@@ -56,7 +56,7 @@ func (l *loop) becomeSoleVoter(r *replica, advance func(*history.History, *raftg
 			err = kind.New(kind.Corrupt, "replica: cannot apply the log of group %d on drive %s", r.group, l.drive.ID)
 			return nil
 		}
-		st.LastChange = r.lastChange
+		st.LastChange = r.lastAppliedTime()
 		return l.storeState(r.group, *st)
 	}, func() {
 		if delete(l.halted, r.group); err == nil {

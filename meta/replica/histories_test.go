@@ -2,6 +2,7 @@ package replica_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
@@ -283,5 +285,52 @@ func TestTermsBecomeRandomOnceAllowed(t *testing.T) {
 		allowed.Store(false) // the level is not known during a start
 		s.restartOnly(1, 2)
 		check(true)
+	})
+}
+
+// One drive of a single server is revived alone, and the other two continue without it.
+func TestSingleServerContinuesHistoryThatItUsedLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		drives := testDrives(3)
+		write := func(h *replica.Host, value string) {
+			time.Sleep(5 * time.Second)
+			cmd := putCommand("k", value)
+			cmd.NowMs = time.Now().UnixMilli()
+			if _, err := h.Propose(t.Context(), 1, mustMarshal(cmd)); err != nil {
+				t.Fatal(err)
+			}
+			simulatePowerLoss(h, drives...)
+		}
+		open := func(some ...*replicatest.Drive) *replica.Host {
+			cfg := testConfig(t, 1, some...)
+			cfg.Bootstrap = newBootstrap(3, drives)
+			h, err := replica.Open(t.Context(), cfg)
+			if err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(15 * time.Second)
+			return h
+		}
+		write(open(drives...), "old")
+		h := open(drives[2])
+		if err := h.Restore(t.Context(), forceRequest(drives[2].ID)); err != nil {
+			t.Fatal(err)
+		}
+		write(h, "revived")
+		write(open(drives[:2]...), "continued")
+		h = open(drives...)
+		if got := mustGet(t, h, 1, "k"); got != "continued" || !errors.Is(drives[2].Failed(), replica.ErrLapsedRecovery) {
+			t.Errorf("read %q; the revived drive reports %v", got, drives[2].Failed())
+		}
+		if err := errors.Join(h.RemoveDrive(drives[2].ID), h.AddDrive(t.Context(), drives[2].Handle())); !errors.Is(err, replica.ErrLapsedRecovery) {
+			t.Errorf("AddDrive = %v", err)
+		}
+		simulatePowerLoss(h, drives...)
+		write(open(drives[2]), "resumed")
+		h = open(drives...)
+		if got := mustGet(t, h, 1, "k"); got != "resumed" || len(h.Kept(drives[0].ID)) != 1 {
+			t.Errorf("read %q; kept %+v", got, h.Kept(drives[0].ID))
+		}
+		mustClose(t, h)
 	})
 }

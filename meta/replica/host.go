@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -73,6 +74,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	h.ctx, h.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	h.transport = router{h}
+	h.loops.Store(&map[id.Drive]*loop{})
 	drives, startSlow := h.openDrives()
 	if b := cfg.Bootstrap; b != nil {
 		if err := b.writeRecords(drives); err != nil {
@@ -86,6 +88,10 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	for _, o := range drives {
 		o.restoreReplicas()
 		loops[o.l.drive.ID] = o.l
+	}
+	for _, o := range h.findLapsed(drives...) {
+		delete(loops, o.l.drive.ID)
+		h.failDrive(o.l.drive, errors.Join(ErrLapsedRecovery, o.l.log.Close()))
 	}
 	h.loops.Store(&loops)
 	for _, l := range loops {

@@ -168,7 +168,8 @@ func (l *loop) restoreReplica(group uint32, recovered *raftlog.Replica, state *r
 	if recovered.StateLost {
 		return l.restoreWithoutState(r, state)
 	}
-	r.lostMembers, r.lastChange = state.Forced, state.LastChange
+	r.lostMembers = state.Forced
+	r.lastChange.Store(state.LastChange.UnixMilli())
 	r.resetHistory(state.Applied)
 	r.applied.Store(state.Applied.Index)
 	r.raftApplied, r.installed = state.Applied.Index, state.Installed

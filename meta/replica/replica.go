@@ -115,7 +115,7 @@ type replica struct {
 	broken     bool
 	installed  uint64
 	values     raftstate.ValueCache // owned by the applier
-	lastChange time.Time            // time of the last applied command; owned by the applier
+	lastChange atomic.Int64         // see lastAppliedTime
 	deletions  uint64               // owned by the applier
 	// firstDeleted is the lowest deleted key in the bucket where the latest deletion occurred.
 	// firstNeedsPrescan is true until that key has been selected for a prescan. The applier owns

@@ -135,7 +135,7 @@ func (h *Host) StandbyLag(group uint32) time.Duration {
 // such a drive avoid leadership and are the last choice for a quorum.
 func (l *loop) isFallback(d id.Drive) bool { return l.cfg.IsFallback != nil && l.cfg.IsFallback(d) }
 
-// lastChangeTime returns the timestamp of the last command in r's log, or the zero time if none of
+// lastChangeTime returns the timestamp of the last command in r's log, or lastAppliedTime if none of
 // the most recent entries is a command.
 func (r *replica) lastChangeTime() time.Time {
 	last := r.st.Last()
@@ -148,6 +148,15 @@ func (r *replica) lastChangeTime() time.Time {
 		if e := entries[0]; e.GetType() == pb.EntryNormal && proto.Unmarshal(e.GetData(), &cmd) == nil && cmd.NowMs > 0 {
 			return time.UnixMilli(cmd.NowMs).UTC()
 		}
+	}
+	return r.lastAppliedTime()
+}
+
+// lastAppliedTime returns the timestamp of the last command that r has applied, or the zero time if it
+// is unknown.
+func (r *replica) lastAppliedTime() time.Time {
+	if ms := r.lastChange.Load(); ms > 0 {
+		return time.UnixMilli(ms).UTC()
 	}
 	return time.Time{}
 }

@@ -1,0 +1,47 @@
+package replica
+
+import (
+	"errors"
+	"maps"
+	"slices"
+
+	"holdfast/meta/history"
+)
+
+// ErrLapsedRecovery means that a drive of a single server holds a recovery that was put aside. Its
+// replicas would supersede the history that the server has been using since. A cluster cannot make this
+// decision, because abandoned nodes can accept changes while the recovered nodes are down.
+var ErrLapsedRecovery = errors.New("its metadata was revived without the other drives, which have since accepted newer changes")
+
+// uses describes the replicas on the drive. It must run on the loop, or before the loop has started.
+func (l *loop) uses() (all []history.Use) {
+	for group, r := range l.replicas {
+		all = append(all, history.Use{Group: group, History: r.history, LastChange: r.lastChangeTime()})
+	}
+	return all
+}
+
+// findLapsed returns those of the opened drives that must not start because of ErrLapsedRecovery.
+func (h *Host) findLapsed(opened ...*openedDrive) (lapsed []*openedDrive) {
+	hasReplica := func(o *openedDrive, is func(*replica) bool) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Values(o.l.replicas)), is)
+	}
+	isRecovered := func(r *replica) bool { return len(r.history.Recoveries) > 0 }
+	if h.cfg.Transport != nil || !slices.ContainsFunc(opened, func(o *openedDrive) bool { return hasReplica(o, isRecovered) }) {
+		return nil
+	}
+	var all []history.Use
+	for _, l := range h.allLoops() {
+		running, _ := runOnLoop(h.ctx, l, (*loop).uses)
+		all = append(all, running...)
+	}
+	for _, o := range opened {
+		all = append(all, o.l.uses()...)
+	}
+	for _, o := range opened {
+		if hasReplica(o, func(r *replica) bool { return history.HasLapsed(&r.history, all) }) {
+			lapsed = append(lapsed, o)
+		}
+	}
+	return lapsed
+}
