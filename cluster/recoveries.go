@@ -176,7 +176,8 @@ type DeletionGuard struct {
 	// Status returns the status of the groups on all nodes. If it is nil, only stored recoveries count.
 	Status func(context.Context) raftgroup.Status
 
-	mu        sync.Mutex
+	once      sync.Once
+	busy      chan struct{} // guards the fields below; unlike a mutex, it lets a caller stop waiting
 	checkedAt time.Time
 	led       map[uint32]bool // the groups whose leaders responded
 	paused    bool
@@ -186,8 +187,13 @@ type DeletionGuard struct {
 // that justify a deletion: if it then returns false, they did not come from a pending recovery.
 func (g *DeletionGuard) IsPaused(ctx context.Context, group uint32) (bool, error) {
 	called := time.Now()
-	g.mu.Lock()
-	defer g.mu.Unlock()
+	g.once.Do(func() { g.busy = make(chan struct{}, 1) })
+	select {
+	case g.busy <- struct{}{}:
+		defer func() { <-g.busy }()
+	case <-ctx.Done():
+		return false, context.Cause(ctx)
+	}
 	isKnown := func() bool { return g.led[meta.SystemGroup] && g.led[group] }
 	if isKnown() && called.Sub(g.checkedAt) < maxVerdictAge {
 		return g.paused, nil
