@@ -89,6 +89,9 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 			s.publish()
 		case <-tick.C:
 			tick.Reset(wait.NextTick(s.currentPollInterval()))
+			if g := s.d.cfg.Gossip; g != nil {
+				s.members = g.Members() // a connection can admit a member without a gossip event
+			}
 			s.pollNodes(ctx)
 			s.publish()
 		}

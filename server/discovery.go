@@ -82,6 +82,7 @@ func (s *server) discoverCluster(ctx context.Context) (*discovery, error) {
 		return nil, err
 	}
 	s.frontend.former.Store(b.former)
+	n.admission.former = b.former
 	plan, err := b.runFormation(ctx, n, p.cluster.IsZero())
 	if err != nil {
 		return nil, err

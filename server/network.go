@@ -35,6 +35,7 @@ type network struct {
 	cfg         *config
 	self        gossip.Node
 	identity    *rpc.Identity
+	admission   *admission
 	pool        *rpc.Pool
 	listener    net.Listener // nil once the RPC server has taken it over
 	peers       *rpc.Server
@@ -91,7 +92,13 @@ func newNetwork(cfg *config, self id.Node, clusterID func() id.Cluster, role rpc
 		return nil, err
 	}
 	n.self.PeerAddress = net.JoinHostPort(cfg.Network.Advertise, port)
-	if n.identity, err = rpc.NewIdentity(rpc.Config{Secret: cfg.Secret, Node: self, Role: role, Cluster: clusterID, Version: cfg.Version, OnSecretReplaced: onSecretReplaced, Rand: rand.Reader, Logger: cfg.Logger}); err != nil {
+	if n.admission, err = newAdmission(n); err != nil {
+		return nil, err
+	}
+	if n.identity, err = rpc.NewIdentity(rpc.Config{
+		Secret: cfg.Secret, Node: self, Role: role, Cluster: clusterID, Version: cfg.Version, OnSecretReplaced: onSecretReplaced,
+		Roster: n.admission.roster, IsOldMember: n.admission.isOldMember, Rand: rand.Reader, Logger: cfg.Logger,
+	}); err != nil {
 		return nil, err
 	}
 	n.pool = rpc.NewPool(n.identity, cfg.Sockets.Dial)
@@ -128,11 +135,13 @@ func (n *network) startGossip(ctx context.Context, clusterID id.Cluster, routes 
 		}
 	})
 	n.gossip, err = gossip.Start(gossip.Config{
-		Self: n.self, Secrets: n.secrets, Listen: n.cfg.Network.Gossip, Advertise: net.JoinHostPort(ip, port), Seeds: seeds, Transport: n.cfg.Sockets.Gossip, Logger: n.cfg.Logger,
+		Self: n.self, Secrets: n.secrets, Listen: n.cfg.Network.Gossip, Advertise: net.JoinHostPort(ip, port), Seeds: seeds,
+		Admission: n.admission, Transport: n.cfg.Sockets.Gossip, Logger: n.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
+	n.admission.gossip.Store(n.gossip)
 	n.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: n.self, Routes: routes, Gossip: n.gossip, Logger: n.cfg.Logger,
 		Poll: n.pollPeer, Remote: n.newRemoteDrive,
@@ -345,6 +354,9 @@ func (n *network) stopServing() {
 // stop shuts down all network components that are still running.
 func (n *network) stop() error {
 	var errs []error
+	if n.admission != nil {
+		n.admission.roster.Close()
+	}
 	n.stopServing()
 	if n.broadcaster != nil {
 		n.broadcaster.Close()

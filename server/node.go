@@ -10,6 +10,7 @@ import (
 	"holdfast/cluster/broadcast"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/roster"
 	"holdfast/internal/wait"
 	nodeclient "holdfast/node/client"
 	"holdfast/node/drive"
@@ -73,7 +74,8 @@ func (s *server) joinNode(ctx context.Context) error {
 	c, n := s.core, s.network
 	return s.registerAndStart(ctx, &cluster.Membership{
 		Metadata: c.meta, Drives: c.storage.routes, MetadataPaths: s.cfg.Metadata, Cluster: c.storage.cluster, Node: n.self, Directory: n.directory, Scheme: s.initialScheme, Now: time.Now, Logger: s.cfg.Logger,
-	}, s.retryUntilReady, func(ctx context.Context) { n.reportUnreachableDrives(ctx, c.storage.host) }, n.trackFeatureLevel)
+	}, s.retryUntilReady, func(ctx context.Context) { n.reportUnreachableDrives(ctx, c.storage.host) }, n.trackFeatureLevel,
+		func(context.Context) { n.admission.roster.SetReady() })
 }
 
 // retryUntilReady calls op until it succeeds or fails with a permanent error. While it retries, it
@@ -107,6 +109,11 @@ func (s *server) retryUntilReady(ctx context.Context, waitingFor string, op func
 
 // describeWait describes what a starting node is waiting for, or returns "" if that is unknown.
 func (s *server) describeWait() string {
+	if n := s.network; n != nil {
+		if err := n.admission.roster.Withdrawn(); err != nil {
+			return err.Error() + ". " + roster.Remedy
+		}
+	}
 	return withReviveHint(s.describeMissingMembers(), s.network != nil, time.Since(s.startTime))
 }
 

@@ -39,6 +39,7 @@ func (s *server) condition(accessStore *access.Store) operations.Condition {
 		c.Problems = append(c.Problems, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
 	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), s.core.storage.snapshotProblems(), passwordProblems(s.cfg.Root))
+	c.Problems = append(c.Problems, s.network.copyProblems()...)
 	for _, problem := range accessStore.DirectoryProblems() {
 		c.Problems.Add(health.LDAPFailing, health.Subject{}, "To test a sign-in, run `holdfast admin ldap check USER`", "%s", problem)
 	}

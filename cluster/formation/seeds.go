@@ -5,6 +5,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"holdfast/proto/formpb"
 )
 
 const (
@@ -13,6 +15,15 @@ const (
 	seedRefreshInterval = 15 * time.Second
 	seedRetryInterval   = 3 * time.Second
 )
+
+// IsJoinAddress reports whether address is a --join address, or belongs to a node with which this
+// node is still forming the cluster.
+func (pa *Participant) IsJoinAddress(address string) bool {
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	return slices.Contains(pa.joinAddresses, address) ||
+		slices.ContainsFunc(pa.saved.GetPlan().GetNodes(), func(n *formpb.PlannedNode) bool { return n.Info.GetPeerAddress() == address })
+}
 
 // Seeds returns the gossip addresses of other cluster members. It includes the nodes that respond
 // at the --join addresses, and the nodes that formed the cluster together with this node. Seeds

@@ -26,6 +26,8 @@ type Config struct {
 	// Seeds returns the gossip addresses (host:port) of other nodes. It is called repeatedly and
 	// may block for a few seconds. Host names are resolved after every call.
 	Seeds func(ctx context.Context) []string
+	// Admission, if not nil, hides copies of nodes from Members.
+	Admission Admission
 	// Transport replaces memberlist's network transport in tests.
 	Transport memberlist.Transport
 	Logger    *slog.Logger

@@ -6,7 +6,8 @@
 //
 // A node is identified by its ID. Each run of its process, called an incarnation, is a separate
 // memberlist member, so a node that restarts with a new address does not cause a name conflict. A
-// node is alive while any of its incarnations is.
+// node is alive while its admitted incarnation is. Copies of nodes can take part in gossip, but are
+// never admitted; see Admission.
 //
 // # Invariants
 //
@@ -23,7 +24,8 @@
 // # Member metadata
 //
 // Each member publishes the following metadata. Bit 0 of the flags marks a storage node, and bit 1
-// marks a node that is leaving.
+// marks a node that is leaving. Bit 2 marks a node with a roster, whose member name is its node
+// ID, a hyphen and its process ID.
 //
 //	format u8 = 1 | cluster ID (16) | node ID (16) | flags u8 | name | zone | peer address | S3 address
 //	| lowest protocol level u16 | highest protocol level u16 | version

@@ -3,6 +3,7 @@ package gossip
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/memberlist"
@@ -31,6 +32,9 @@ func (g *Gossip) updateMember(m *memberlist.Node, alive bool) {
 	s := g.incarnations[m.Name]
 	if s == nil {
 		s = &incarnation{}
+		if n.hasRoster {
+			_, s.process, _ = strings.Cut(m.Name, "-")
+		}
 		g.incarnations[m.Name] = s
 	}
 	if s.Alive != alive || s.Since.IsZero() {
@@ -40,6 +44,10 @@ func (g *Gossip) updateMember(m *memberlist.Node, alive bool) {
 		}
 	}
 	s.Node, s.Alive, s.Address, s.Left = n, alive, m.Address(), left
+	if alive && n.ID != g.self.ID && !s.greeting && !g.isAdmitted(s) {
+		s.greeting = true
+		g.startGreeting(s)
+	}
 	g.pruneDeadMembers()
 	g.signalChange()
 }
@@ -60,7 +68,7 @@ func (g *Gossip) logMemberChange(m *memberlist.Node, n Node, alive, left bool) {
 func (g *Gossip) pruneDeadMembers() {
 	living := map[id.Node]bool{}
 	for _, s := range g.incarnations {
-		if s.Alive {
+		if s.Alive && (s.ID == g.self.ID || g.isAdmitted(s)) {
 			living[s.ID] = true
 		}
 	}
@@ -89,7 +97,7 @@ func (d *delegate) NodeMeta(int) []byte {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	n := g.self
-	n.leaving = g.leaving
+	n.leaving, n.hasRoster = g.leaving, g.cfg.Admission != nil
 	b, err := n.encode() // already validated by Start and Update
 	if err != nil {
 		return nil

@@ -31,6 +31,8 @@ type Gossip struct {
 	done       chan struct{}
 	aliveCount atomic.Int64 // atomic because memberlist reads it while holding its locks
 
+	startGreeting func(*incarnation) // runs awaitAdmission until stop is called
+
 	mu             sync.Mutex
 	self           Node
 	leaving        bool
@@ -44,7 +46,11 @@ type Gossip struct {
 }
 
 // incarnation is one run of a node's process.
-type incarnation struct{ Member }
+type incarnation struct {
+	Member
+	process  string // empty if the release has no rosters
+	greeting bool   // awaitAdmission is running
+}
 
 // maxRecentMessages is the number of recent layout notifications to cache. The cache prevents a
 // notification from being relayed twice.
@@ -62,11 +68,11 @@ func Start(cfg Config) (*Gossip, error) {
 	if err != nil {
 		return nil, err
 	}
-	var once [8]byte
-	if _, err := rand.Read(once[:]); err != nil {
-		return nil, fmt.Errorf("gossip: %w", err)
+	process := rand.Text()
+	if cfg.Admission != nil {
+		process = cfg.Admission.Process()
 	}
-	g := &Gossip{cfg: cfg, self: cfg.Self, name: hex.EncodeToString(cfg.Self.ID[:]) + "-" + hex.EncodeToString(once[:]),
+	g := &Gossip{cfg: cfg, self: cfg.Self, name: hex.EncodeToString(cfg.Self.ID[:]) + "-" + process,
 		keys: keys, incarnations: map[string]*incarnation{}, streaks: map[id.Node]streak{}, changed: make(chan struct{}), done: make(chan struct{})}
 	g.logLimiter.last = map[string]time.Time{}
 	options := cfg.memberlistConfig(g.name, keys)
@@ -82,11 +88,13 @@ func Start(cfg Config) (*Gossip, error) {
 	}
 	options.Transport = newLimitedTransport(options.Transport, g.logDroppedStream)
 	g.broadcasts = memberlist.TransmitLimitedQueue{NumNodes: func() int { return int(g.aliveCount.Load()) }, RetransmitMult: options.RetransmitMult}
-	if g.list, err = memberlist.Create(options); err != nil {
-		return nil, errors.Join(fmt.Errorf("gossip: listen on %s: %w", cfg.Listen, err), options.Transport.Shutdown())
-	}
 	ctx, cancel := context.WithCancel(context.Background())
 	g.stop = cancel
+	g.startGreeting = func(s *incarnation) { go g.awaitAdmission(ctx, s, s.PeerAddress) }
+	if g.list, err = memberlist.Create(options); err != nil {
+		cancel()
+		return nil, errors.Join(fmt.Errorf("gossip: listen on %s: %w", cfg.Listen, err), options.Transport.Shutdown())
+	}
 	go g.joinLoop(ctx)
 	return g, nil
 }
@@ -140,20 +148,22 @@ func (g *Gossip) Address() string { return g.list.LocalNode().Address() }
 func (g *Gossip) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	best := map[id.Node]Member{}
-	for name, s := range g.incarnations {
-		if name == g.name || s.ID == g.self.ID {
-			continue
-		}
-		if old, ok := best[s.ID]; !ok || s.Alive && !old.Alive || s.Alive == old.Alive && s.Since.After(old.Since) {
-			best[s.ID] = s.Member
-		}
-	}
-	all := make([]Member, 0, len(best))
-	for _, m := range best {
-		all = append(all, m)
+	var all []Member
+	for _, s := range g.currentIncarnations() {
+		all = append(all, s.Member)
 	}
 	return all
+}
+
+// currentIncarnations returns the incarnation that represents each other node. g.mu must be held.
+func (g *Gossip) currentIncarnations() map[id.Node]*incarnation {
+	best := map[id.Node]*incarnation{}
+	for _, s := range g.incarnations {
+		if old := best[s.ID]; s.ID != g.self.ID && g.isAdmitted(s) && (old == nil || s.supersedes(old)) {
+			best[s.ID] = s
+		}
+	}
+	return best
 }
 
 // Changed returns a channel that is closed when the result of Members changes, or when a node

@@ -26,7 +26,8 @@ type Node struct {
 	Version string
 	Levels  release.Range
 
-	leaving bool // the node is shutting down gracefully
+	leaving   bool // the node is shutting down gracefully
+	hasRoster bool // the member name ends with the process ID
 }
 
 // Member is a node and its liveness as seen by the local node.
@@ -43,6 +44,7 @@ const (
 	metaVersion    = 1
 	flagStorage    = 1
 	flagLeaving    = 2
+	flagRoster     = 4
 	maxStringBytes = 255 // the length prefix is one byte
 	levelsLen      = 4   // two uint16 values
 )
@@ -59,6 +61,9 @@ func (n Node) encode() ([]byte, error) {
 	}
 	if n.leaving {
 		flags |= flagLeaving
+	}
+	if n.hasRoster {
+		flags |= flagRoster
 	}
 	b = append(b, flags)
 	for _, text := range []string{n.Name, n.Zone, n.PeerAddress, n.S3Address} {
@@ -105,6 +110,7 @@ func decodeNode(b []byte) (n Node, err error) {
 	copy(n.Cluster[:], b[1:])
 	copy(n.ID[:], b[1+id.Size:])
 	n.Storage, n.leaving = b[fixed-1]&flagStorage != 0, b[fixed-1]&flagLeaving != 0
+	n.hasRoster = b[fixed-1]&flagRoster != 0
 	b = b[fixed:]
 	for _, into := range []*string{&n.Name, &n.Zone, &n.PeerAddress, &n.S3Address} {
 		if len(b) == 0 || len(b) < 1+int(b[0]) {

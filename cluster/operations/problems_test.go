@@ -182,7 +182,7 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 	// Packages server and targets find these problems, and have tests that raise them. Here they only pass through.
 	for _, code := range []health.Code{
 		health.ProxyUntrusted,
-		health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed, health.PasswordWeak, health.LDAPFailing,
+		health.CopyRejected, health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed, health.PasswordWeak, health.LDAPFailing,
 		health.TargetFailing, health.ReplicationDenied, health.ReplicationRefused, health.MetadataCopyBlocked,
 	} {
 		var found health.List

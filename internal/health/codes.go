@@ -11,6 +11,7 @@ const (
 	NodePartitioned     Code = "node-partitioned"
 	NodeOverloaded      Code = "node-overloaded"
 	LinkSlow            Code = "link-slow"
+	CopyRejected        Code = "copy-rejected"
 	ClockSkew           Code = "clock-skew"
 	CertificateExpiring Code = "certificate-expiring"
 	CertificateInvalid  Code = "certificate-invalid"

@@ -53,8 +53,10 @@ type PeerConfig struct {
 	// Program returns the release information to embed in a certificate. It is called for each new
 	// certificate.
 	Program func() release.Peer
-	Now     func() time.Time
-	Rand    io.Reader // crypto/rand.Reader, except in tests
+	// HasRoster states that the node exchanges rosters after the handshake; see package roster.
+	HasRoster bool
+	Now       func() time.Time
+	Rand      io.Reader // crypto/rand.Reader, except in tests
 }
 
 // Peer holds the certificates that this node presents to other nodes, and the authorities that it
@@ -82,9 +84,10 @@ type issuer struct {
 
 // PeerName is the identity stated in a peer's certificate.
 type PeerName struct {
-	Node    id.Node
-	Role    string
-	Program release.Peer // zero for release 0.1.0, which omits it
+	Node      id.Node
+	Role      string
+	Program   release.Peer // zero for release 0.1.0, which omits it
+	HasRoster bool         // see PeerConfig
 	// Authority is the fingerprint of the issuing authority. See Peer.Trusts.
 	Authority string
 }
@@ -163,7 +166,7 @@ func (p *Peer) issue(ca *PeerAuthority, now time.Time) (*tls.Certificate, error)
 		NotAfter:    now.Add(PeerLifetime),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-		URIs:        []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeReleaseQuery(p.cfg.Program())}},
+		URIs:        []*url.URL{{Scheme: peerScheme, Host: p.cfg.Node.String(), Path: "/" + p.role, RawQuery: encodeReleaseQuery(p.cfg.Program(), p.cfg.HasRoster)}},
 
 		BasicConstraintsValid: true,
 	}

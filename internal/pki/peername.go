@@ -17,15 +17,19 @@ const (
 	queryVersion = "version"
 	queryLevels  = "levels"
 	queryActive  = "active"
+	queryRoster  = "roster"
 )
 
-func encodeReleaseQuery(p release.Peer) string {
+func encodeReleaseQuery(p release.Peer, hasRoster bool) string {
 	if p.Levels.IsZero() { // Release 0.1.0 sends no parameters.
 		return ""
 	}
 	q := url.Values{queryVersion: {p.Version}, queryLevels: {p.Levels.String()}}
 	if p.Active != 0 {
 		q.Set(queryActive, strconv.FormatUint(uint64(p.Active), 10))
+	}
+	if hasRoster {
+		q.Set(queryRoster, "1")
 	}
 	return q.Encode()
 }
@@ -45,7 +49,7 @@ func parsePeerName(leaf *x509.Certificate) (PeerName, error) {
 	if err != nil {
 		return PeerName{}, fmt.Errorf("%w: %w", ErrNotPeer, err)
 	}
-	return PeerName{Node: node, Role: strings.TrimPrefix(u.Path, "/"), Program: program}, nil
+	return PeerName{Node: node, Role: strings.TrimPrefix(u.Path, "/"), Program: program, HasRoster: u.Query().Has(queryRoster)}, nil
 }
 
 func parseReleaseQuery(query string) (p release.Peer, err error) {

@@ -56,7 +56,7 @@ func layers() [][]string {
 		{"node/sketch"},
 		{"bucket"},
 		{"internal/rpc"},
-		{"proto", "internal/telemetry", "internal/listen", "internal/pki", "internal/secret", "internal/repolint"},
+		{"proto", "internal/telemetry", "internal/listen", "internal/pki", "internal/roster", "internal/secret", "internal/repolint"},
 		{"internal"},
 	}
 }

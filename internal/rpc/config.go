@@ -11,6 +11,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/release"
+	"holdfast/internal/roster"
 	"holdfast/internal/secret"
 )
 
@@ -74,6 +75,10 @@ type Config struct {
 	// OnSecretReplaced, if not nil, is called when a peer proves that this node's cluster secret is
 	// outdated because the secret was rotated. It may be called often, and must not block.
 	OnSecretReplaced func(error)
+	// Roster, if not nil, rejects connections from and to copies of nodes. IsOldMember is then
+	// required. It reports whether a node that has no roster belongs to the running cluster.
+	Roster      *roster.Roster
+	IsOldMember func(id.Node) bool
 	// Version and Levels describe this program. The defaults come from package release.
 	Version string
 	Levels  release.Range
@@ -96,6 +101,8 @@ func (c *Config) validate() error {
 		return errors.New("rpc: Config.Node is required")
 	case !c.Role.isSingle():
 		return errors.New("rpc: Config.Role must be exactly one role")
+	case c.Roster != nil && c.IsOldMember == nil:
+		return errors.New("rpc: Config.IsOldMember is required when Roster is set")
 	case c.Cluster == nil || c.Rand == nil:
 		return errors.New("rpc: Config.Cluster and Config.Rand are required")
 	}

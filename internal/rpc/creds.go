@@ -25,6 +25,7 @@ type Peer struct {
 	Program release.Peer
 
 	authority string // fingerprint of the issuing authority; see pki.PeerName
+	hasRoster bool
 }
 
 // PeerFromContext returns the caller of the RPC that ctx belongs to.
@@ -34,7 +35,7 @@ func PeerFromContext(ctx context.Context) (Peer, bool) {
 	if !ok || info.conn == nil {
 		return Peer{}, false
 	}
-	return Peer{Node: info.node, Role: info.role, Address: p.Addr.String(), Program: info.program, authority: info.authority}, true
+	return Peer{Node: info.node, Role: info.role, Address: p.Addr.String(), Program: info.program, authority: info.authority, hasRoster: info.hasRoster}, true
 }
 
 // authInfoFromContext returns the handshake result for the call's connection. If ctx has no
@@ -56,6 +57,7 @@ type authInfo struct {
 	conn    *record.Conn
 
 	authority string
+	hasRoster bool
 }
 
 // AuthType implements credentials.AuthInfo.
@@ -65,6 +67,7 @@ func (authInfo) AuthType() string { return "holdfast" }
 // of each handshake. On a server, serveChannel takes over the connections that do not use gRPC.
 type creds struct {
 	identity     *Identity
+	dialed       string // the address that a client has dialed; empty on a server
 	onHandshake  func(error)
 	serveChannel func(raw net.Conn, peer authInfo)
 }
@@ -124,9 +127,9 @@ func (c *creds) logHandshakeFailure(raw net.Conn, err error) {
 	}
 }
 
-// handshake authenticates the peer and negotiates the protocol over TLS. It then replaces TLS with
+// authenticate verifies the peer and negotiates the protocol over TLS. It then replaces TLS with
 // the encryption layer in package record.
-func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, negotiated string, err error) {
+func (c *creds) authenticate(ctx context.Context, raw net.Conn, newTLSConn func(net.Conn, *tls.Config) *tls.Conn, protocols ...string) (info authInfo, negotiated string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, c.identity.cfg.PeerTimeout)
 	defer cancel()
 	var (
@@ -164,7 +167,7 @@ func (c *creds) handshake(ctx context.Context, raw net.Conn, newTLSConn func(net
 	}
 	return authInfo{
 		CommonAuthInfo: credentials.CommonAuthInfo{SecurityLevel: credentials.PrivacyAndIntegrity},
-		node:           name.Node, role: parseRole(name.Role), program: name.Program, authority: name.Authority,
+		node:           name.Node, role: parseRole(name.Role), program: name.Program, authority: name.Authority, hasRoster: name.HasRoster,
 		conn: record.New(raw, ours, theirs, isClient),
 	}, conn.ConnectionState().NegotiatedProtocol, nil
 }

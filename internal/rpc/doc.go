@@ -14,6 +14,7 @@
 //
 //   - Both sides must present a certificate derived from the cluster secret (ErrSecret).
 //   - Both sides must support a common protocol level (ErrVersion; see package release).
+//   - Neither side may be a copy of a running node or cluster (see package roster).
 //   - Each request and response carries the sender's cluster ID. Calls between different clusters
 //     are rejected (ErrCluster). If only one side belongs to a cluster, only methods that permit
 //     the Forming role may be called. Both sides log rejections, once per minute for each reason.

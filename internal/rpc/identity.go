@@ -39,7 +39,7 @@ func NewIdentity(cfg Config) (*Identity, error) {
 	}
 	defer clear(key)
 	i := &Identity{cfg: cfg, incompatible: incompatiblePeers{now: cfg.Now}}
-	i.peer, err = pki.NewPeer(pki.PeerConfig{Secret: key, Node: cfg.Node, Role: cfg.Role.String(), Program: i.Program, Now: cfg.Now, Rand: cfg.Rand})
+	i.peer, err = pki.NewPeer(pki.PeerConfig{Secret: key, Node: cfg.Node, Role: cfg.Role.String(), Program: i.Program, HasRoster: cfg.Roster != nil, Now: cfg.Now, Rand: cfg.Rand})
 	if err != nil {
 		return nil, fmt.Errorf("rpc: %w", err)
 	}

@@ -73,6 +73,9 @@ func (s *Server) authorize(p Peer, peerCluster id.Cluster, method string) error 
 		s.identity.rejections.record(p.Address, why)
 		return rejectionError(codeRole, "%s", why)
 	}
+	if cfg := &s.identity.cfg; cfg.Roster != nil && !p.hasRoster && roles&Forming == 0 && !cfg.IsOldMember(p.Node) {
+		return status.Error(codes.Unavailable, errUnknownOldPeer.Error())
+	}
 	return nil
 }
 

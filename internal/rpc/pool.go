@@ -176,7 +176,7 @@ func (p *Pool) dial(address string) (*link, error) {
 	}
 	var err error
 	l.conn, err = grpc.NewClient("passthrough:///"+address,
-		grpc.WithTransportCredentials(&creds{identity: p.identity, onHandshake: failed}),
+		grpc.WithTransportCredentials(&creds{identity: p.identity, dialed: address, onHandshake: failed}),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
 			c, err := p.connect(ctx, address)
 			if err != nil {

@@ -305,6 +305,9 @@ func (n *node) start() {
 	if len(c.nodes) > 1 {
 		cfg.Network.Expect, cfg.Network.Name, cfg.Network.Advertise = len(c.nodes), n.name, n.ip
 		cfg.Network.Zone = n.zone
+		if len(data) == 0 { // a front node
+			cfg.Network.Expect = 0
+		}
 		cfg.Network.Peer, cfg.Network.Gossip = n.ip+":9001", n.ip+":9002"
 		for _, o := range c.nodes {
 			cfg.Network.Join = append(cfg.Network.Join, o.ip+":9001")

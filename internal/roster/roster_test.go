@@ -1,0 +1,125 @@
+package roster
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+type fakeConn chan struct{}
+
+func (c fakeConn) Close() error          { close(c); return nil }
+func (c fakeConn) Done() <-chan struct{} { return c }
+
+// network maps each address to the process that responds there.
+type network map[string]*Roster
+
+// start starts a process of the node whose ID is the first letter of address.
+func (n network) start(t *testing.T, address string) *Roster {
+	r, err := New(Config{
+		Self: Process{ID: address, Node: address[:1], Address: address, Storage: true}, IsJoinAddress: func(string) bool { return false },
+		Probe: func(_ context.Context, address string) (Greeting, error) {
+			if n[address] == nil {
+				return Greeting{}, context.DeadlineExceeded
+			}
+			return n[address].Greeting("cluster"), nil
+		},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(r.Close)
+	n[address] = r
+	return r
+}
+
+// connect runs a handshake, and returns the server's end of the connection.
+func connect(t *testing.T, client, server *Roster, introduced bool) (fakeConn, error) {
+	out := Handshake{Own: client.Greeting("cluster"), Peer: server.Greeting("cluster")}
+	out.Own.Introduced = introduced
+	in, conn := Handshake{Own: out.Peer, Peer: out.Own, Inbound: true}, make(fakeConn)
+	if err := errors.Join(server.Check(t.Context(), in), client.Check(t.Context(), out)); err != nil {
+		return nil, err
+	}
+	return conn, errors.Join(server.Admit(t.Context(), in, conn), client.Admit(t.Context(), out, make(fakeConn)))
+}
+
+func join(t *testing.T, client, server *Roster, want error) fakeConn {
+	t.Helper()
+	conn, err := connect(t, client, server, true)
+	if !errors.Is(err, want) {
+		t.Fatalf("%s joins %s: got %v, want %v", client.cfg.Self, server.cfg.Self, err, want)
+	}
+	return conn
+}
+
+func TestUnrelatedPeerIsReportedOnlyAfterGracePeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := network{}
+		a, b := n.start(t, "a1"), n.start(t, "b1")
+		for _, reports := range []int{0, 0, 1} {
+			if _, err := connect(t, b, a, false); !errors.Is(err, errUnrelated) || len(a.Rejected()) != reports {
+				t.Fatalf("got %v and %q, want a rejection and %d reports", err, a.Rejected(), reports)
+			}
+			time.Sleep(unrelatedGracePeriod / 2)
+		}
+		if join(t, b, a, nil); len(a.Rejected()) > 0 {
+			t.Errorf("an admitted peer is reported: %q", a.Rejected())
+		}
+	})
+}
+
+func TestReplacedProcessIsDisconnectedAndStaysRejected(t *testing.T) {
+	n := network{}
+	a, hung, moved := n.start(t, "a1"), n.start(t, "b1"), n.start(t, "b2")
+	conn := join(t, hung, a, nil)
+	hung.SetReady()
+	delete(n, "b1")
+	if join(t, moved, a, nil); !isClosed(conn) {
+		t.Error("the connection of the replaced process is open")
+	}
+	moved.SetReady()
+	join(t, hung, a, ErrCopy)
+	delete(n, "b2")
+	join(t, hung, a, ErrCopy)
+}
+
+func TestMixedJoinListDoesNotMergeCopies(t *testing.T) {
+	n := network{}
+	b, c, bridge := n.start(t, "b1"), n.start(t, "c2"), n.start(t, "d1")
+	join(t, b, n.start(t, "a1"), nil)
+	join(t, c, n.start(t, "a2"), nil)
+	join(t, bridge, b, nil)
+	join(t, bridge, c, ErrCopy)
+}
+
+func TestOnlyLaterProcessWithdraws(t *testing.T) {
+	n := network{}
+	first, second := n.start(t, "a1"), n.start(t, "a2")
+	join(t, first, second, ErrCopy)
+	if second.Withdrawn() != nil {
+		t.Error("the --join list of another process caused a withdrawal")
+	}
+	join(t, second, first, ErrCopy)
+	if first.Withdrawn() != nil || second.Withdrawn() == nil {
+		t.Errorf("first: %v; second: %v", first.Withdrawn(), second.Withdrawn())
+	}
+}
+
+func FuzzParseGreeting(f *testing.F) {
+	f.Add([]byte(`{"self":{"id":"1","node":"a"},"cluster":"c","holders":[{"id":"2","node":"b"}]}`))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		g, err := ParseGreeting(b)
+		if err != nil {
+			return
+		}
+		r := network{}.start(t, "a1")
+		_ = r.Check(t.Context(), Handshake{Own: r.Greeting("c"), Peer: g})
+		if !json.Valid(b) || g.Self.ID == "" {
+			t.Errorf("accepted %q", b)
+		}
+	})
+}
