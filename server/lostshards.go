@@ -39,7 +39,6 @@ func (s *server) hasLostShards(st *storage) bool {
 // scrub if there are any. It retries until every node has completed a scrub.
 func (s *server) watchLostShards(ctx context.Context) {
 	st := s.currentCore().storage
-	s.operator.SetLostShardsCheck(func() bool { return s.hasLostShards(st) })
 	var search lossSearch
 	for wait.Sleep(ctx, lostShardsPollInterval) == nil {
 		lost := st.drivesWithLostShards()

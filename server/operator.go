@@ -36,6 +36,7 @@ func (s *server) newOperator(accessStore *access.Store) (*operations.Operator, e
 	if err != nil {
 		return nil, err
 	}
+	o.SetLostShardsCheck(func() bool { return s.hasLostShards(c.storage) })
 	if n != nil {
 		n.operators.Attach(o)
 	}

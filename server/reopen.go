@@ -14,6 +14,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
+	"holdfast/internal/wait"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/replica"
 	"holdfast/node"
@@ -25,13 +26,16 @@ import (
 // must already be running. The serve callback puts a drive into service. The driveStatuses callback
 // returns the status of all drives in the cluster, and groupStatus the status of all groups.
 func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() []node.Status, groupStatus func(context.Context) raftgroup.Status) {
-	s.serve = serve
+	s.serve = func(d *drive.Drive) {
+		wait.Signal(s.opened)
+		serve(d)
+	}
 	dataDrives := func() []node.Status { // only they count toward the shards that a write needs
 		return slices.DeleteFunc(driveStatuses(), func(st node.Status) bool { return s.currentView().IsMetadata(st.ID) })
 	}
 	scheme := func() erasure.Scheme { return s.currentView().Scheme }
 	s.opener.Start(reopen.Config{
-		Drives: s, Groups: s.host, GroupStatus: groupStatus, DriveStatuses: dataDrives, Scheme: scheme, Serve: serve, Logger: s.cfg.Logger,
+		Drives: s, Groups: s.host, GroupStatus: groupStatus, DriveStatuses: dataDrives, Scheme: scheme, Serve: s.serve, Logger: s.cfg.Logger,
 	})
 	for _, path := range s.latePaths {
 		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context, suspect error) (*drive.Drive, error) {

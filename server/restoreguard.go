@@ -2,64 +2,68 @@ package server
 
 import (
 	"context"
-	"crypto/rand"
-	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/cluster"
-	"holdfast/internal/kind"
-	"holdfast/internal/vfs"
-	"holdfast/internal/wait"
+	"holdfast/cluster/restoreguard"
+	"holdfast/internal/id"
+	"holdfast/meta"
+	"holdfast/meta/history"
 	"holdfast/node"
 )
 
-const (
-	// restoreCheckTimeout is how long startup waits for mismatched start tokens to agree before it
-	// fails. A mismatch can be temporary: after recovery with the revive command, a node may be
-	// able to join before the tokens have been reset.
-	restoreCheckTimeout = 15 * time.Second
-	// recordStartDelay is how long a node waits after startup before it records its start tokens in
-	// the system group. Some disks ignore sync requests, so the delay must be long enough for such
-	// a disk to flush its write cache.
-	recordStartDelay = 30 * time.Second
-	// recordStartRetryInterval is the time between attempts to record the start tokens.
-	recordStartRetryInterval = 10 * time.Second
-)
+// restoreCheckTimeout is how long a standalone server waits at startup for its drives to be compared
+// with the metadata. It is long enough for a hung drive to be reported as offline.
+const restoreCheckTimeout = 5 * time.Minute
 
-// newRestoreGuard creates a RestoreGuard, which detects whether the data directories and the
-// metadata were restored from different backups.
-func (s *server) newRestoreGuard(members *cluster.Membership) *cluster.RestoreGuard {
-	return &cluster.RestoreGuard{Metadata: members.Metadata, FS: vfs.OS{}, Rand: rand.Reader, Logger: s.cfg.Logger, GracePeriod: restoreCheckTimeout}
+// startRestoreGuard starts to watch for drives and metadata that went back in time.
+func (s *server) startRestoreGuard() {
+	st := s.core.storage
+	cfg := restoreguard.Config{
+		Metadata: s.core.meta, Drives: st.guardedDrives, Opened: st.opened, OnNewerDrive: s.recordNewerDrive, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		IsMetadata: func(d id.Drive) bool { return s.directory.View().IsMetadata(d) },
+	}
+	if cfg.Now == nil {
+		cfg.Now = time.Now
+	}
+	s.restoreGuard = restoreguard.New(cfg)
+	s.onShutdown(stageRestoreGuard, startBackground(s.restoreGuard.Run))
 }
 
-// newRestoreCheck returns a startup step that fails if the drives and the metadata were restored
-// from different backups.
-func (s *server) newRestoreCheck(guard *cluster.RestoreGuard, members *cluster.Membership) func(context.Context) error {
-	return func(ctx context.Context) error {
-		for {
-			var drives []node.Status
-			for _, d := range members.Drives.All() {
-				drives = append(drives, d.Status())
-			}
-			err := guard.Verify(ctx, drives)
-			var mixed *cluster.MixedBackupsError
-			// Retry here only on a standalone server. On a cluster node, the caller retries.
-			if s.network != nil || !errors.As(err, &mixed) || !kind.Is(err, kind.Unavailable) {
-				return err
-			}
-			if wait.Sleep(ctx, startupRetryInterval) != nil {
-				return ctx.Err()
-			}
-		}
+func (s *storage) guardedDrives() (drives []restoreguard.Drive) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, d := range s.drives {
+		drives = append(drives, d)
 	}
+	return drives
 }
 
-// newTokenRecordingJob returns a background job that records this node's new start tokens in the
-// system group.
-func newTokenRecordingJob(guard *cluster.RestoreGuard) func(context.Context) {
-	return func(ctx context.Context) {
-		for pause := recordStartDelay; wait.Sleep(ctx, pause) == nil && guard.RecordTokens(ctx) != nil; {
-			pause = recordStartRetryInterval
-		}
+// recordNewerDrive implements restoreguard.Config.OnNewerDrive. It records a rollback unless a later
+// recovery of the system group explains the loss.
+func (s *server) recordNewerDrive(ctx context.Context, d node.Status, revision uint64, lostAt time.Time) error {
+	explains := func(r history.Recovery) bool { return r.Start.Index > revision && r.Time.After(lostAt) }
+	limited, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	if groups := s.groupStatus(limited).Groups; len(groups) > 0 && slices.ContainsFunc(groups[meta.SystemGroup].Recoveries, explains) {
+		return nil
 	}
+	return cluster.RecordUnannouncedRollback(ctx, s.core.meta, fmt.Sprint(d.ID, revision, lostAt.UnixMilli()), time.Now())
+}
+
+func (s *server) waitDrivesCompared(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, restoreCheckTimeout)
+	defer cancel()
+	return s.restoreGuard.WaitCompared(ctx)
+}
+
+func (s *server) checkRecentShards(ctx context.Context) {
+	s.restoreGuard.RunChecks(ctx, s.core.repair.QueueMissingShards)
+}
+
+// unverifiedDrives returns the local drives that do not count toward redundancy yet.
+func (s *server) unverifiedDrives() []id.Drive {
+	return slices.DeleteFunc(s.restoreGuard.Unverified(), s.directory.View().IsRetired)
 }

@@ -27,6 +27,7 @@ import (
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
 	"holdfast/cluster/replicaplan"
+	"holdfast/cluster/restoreguard"
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
@@ -73,6 +74,7 @@ type server struct {
 	backups              *metabackup.Job
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
 	jobs                 *jobs.Runner                    // nil until the system group has responded
+	restoreGuard         *restoreguard.Guard             // nil until the system group has responded
 	shutdown             shutdownHooks
 
 	certificate   servingCertificate
@@ -323,10 +325,6 @@ func (s *server) registerAndStart(
 	}); err != nil {
 		return err
 	}
-	copies := s.newRestoreGuard(members)
-	if err := retry(ctx, "a metadata quorum", s.newRestoreCheck(copies, members)); err != nil {
-		return err
-	}
 	// Discard the formation plan only now. Until the cluster record exists, the plan holds the only
 	// copy of the erasure coding scheme.
 	if s.discardFormationPlan != nil {
@@ -341,9 +339,14 @@ func (s *server) registerAndStart(
 	if err := s.checkSchemeFlag(); err != nil {
 		return err
 	}
-	if err := s.startMaintenance(members, append(extraJobs, newTokenRecordingJob(copies))...); err != nil {
+	s.startRestoreGuard()
+	if err := retry(ctx, "a metadata quorum", s.waitDrivesCompared); err != nil {
 		return err
 	}
+	if err := s.startMaintenance(members, append(extraJobs, s.checkRecentShards)...); err != nil {
+		return err
+	}
+	s.restoreGuard.WaitVerified(ctx)
 	return s.startEngine(ctx, state.Scheme)
 }
 

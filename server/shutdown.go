@@ -12,20 +12,21 @@ type shutdownStage int
 // The shutdown stages, in the order in which they run. A component may depend only on components
 // that are stopped later.
 const (
-	stageClients     shutdownStage = iota // in-flight requests need all other components
-	stageRevival                          // a restore outlives its request
-	stageAccessLogs                       // stores the log lines of the last requests as objects
-	stageEngine                           // read repair outlives its request and needs shards and metadata
-	stageMaintenance                      // repair, rebalancing and lifecycle rules also need shards and metadata
-	stageJobs                             // imports, replication and events need authorization and decryption
-	stageAccess                           // the IAM store queries the metadata
-	stageAudit                            // stops once there are no more requests or changes to record
-	stageKeys                             // stops once no component encrypts or decrypts anymore
-	stageLayoutWatch                      // standalone only; in a cluster, the watch stops with the network
-	stageMembership                       // transfers leadership and leaves gossip while the drives still serve
-	stageShards                           // drive operations may outlive their requests
-	stageDrives                           // stops the replicas, then closes their drives
-	stageNetwork                          // last, because peers use it to reach the local replicas and shards
+	stageClients      shutdownStage = iota // in-flight requests need all other components
+	stageRevival                           // a restore outlives its request
+	stageAccessLogs                        // stores the log lines of the last requests as objects
+	stageEngine                            // read repair outlives its request and needs shards and metadata
+	stageMaintenance                       // repair, rebalancing and lifecycle rules also need shards and metadata
+	stageJobs                              // imports, replication and events need authorization and decryption
+	stageRestoreGuard                      // records the last tokens once this node has stopped writing shards
+	stageAccess                            // the IAM store queries the metadata
+	stageAudit                             // stops once there are no more requests or changes to record
+	stageKeys                              // stops once no component encrypts or decrypts anymore
+	stageLayoutWatch                       // standalone only; in a cluster, the watch stops with the network
+	stageMembership                        // transfers leadership and leaves gossip while the drives still serve
+	stageShards                            // drive operations may outlive their requests
+	stageDrives                            // stops the replicas, then closes their drives
+	stageNetwork                           // last, because peers use it to reach the local replicas and shards
 	numStages
 )
 

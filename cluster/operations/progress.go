@@ -9,6 +9,7 @@ import (
 	"holdfast/cluster/repair"
 	"holdfast/cluster/replicaplan"
 	"holdfast/internal/health"
+	"holdfast/internal/id"
 	"holdfast/internal/telemetry"
 )
 
@@ -49,6 +50,8 @@ type Condition struct {
 	// DrivesWithLosses lists the IDs of the drives that have lost shards that a scrub has yet to
 	// identify. Releases before 0.5.0 report only Progress.Losses.
 	DrivesWithLosses []string `json:"drives_with_losses,omitempty"`
+	// Unverified lists the drives that have not been checked for missing shards since they were opened.
+	Unverified []id.Drive `json:"unverified,omitempty"`
 	// Problems lists the node's problems. Trouble repeats them as text, for release 0.4.0 and earlier.
 	Problems health.List `json:"health,omitempty"`
 	Trouble  []string    `json:"problems,omitempty"`
@@ -103,7 +106,7 @@ func (o *Operator) Progress() Progress {
 		if lost := o.hasLostShards.Load(); lost != nil {
 			p.Losses = (*lost)()
 		}
-		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses && len(p.Corrupt) == 0
+		p.Works, p.Idle = true, o.cfg.Repair.Idle() && !p.Losses && len(p.Corrupt)+len(p.Unverified) == 0
 		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
 		p.Repair.RebuiltBytes, p.Repair.LeftBytes, p.Repair.BytesPerSecond = st.RebuiltBytes, st.QueuedBytes, st.BytesPerSecond
 		p.Repair.UnavailableData, p.MostDamaged = st.Unavailable, st.MostDamaged

@@ -145,7 +145,7 @@ func (cs *clusterState) addDamage(known *damage, r *nodeReport) {
 	for _, d := range cs.nodeDrives(r.node.ID) {
 		// The database that holds a drive's metadata also holds the index of its shards.
 		corrupt := slices.ContainsFunc(r.Corrupt, func(c CorruptDrive) bool { return c.ID == d.ID.String() })
-		if corrupt || r.Losses && (len(r.DrivesWithLosses) == 0 || slices.Contains(r.DrivesWithLosses, d.ID.String())) {
+		if corrupt || slices.Contains(r.Unverified, d.ID) || r.Losses && (len(r.DrivesWithLosses) == 0 || slices.Contains(r.DrivesWithLosses, d.ID.String())) {
 			known.drives[d.ID] = true
 		}
 	}

@@ -29,21 +29,19 @@ func checkReleasedLevel(ctx context.Context, s *set.Set, c *set.Client) error {
 	return err
 }
 
-// checkReleasedStarts verifies start.json after the first start of the current version. A
-// successful start proves nothing, because the server ignores a file that it cannot parse. The
-// rewritten file shows that parsing worked: Last comes from the system group, and the pending
-// tokens come from the release's file.
+// checkReleasedStarts verifies start.json after the first start of the current version. If the server
+// could not parse the release's file or match its tokens, it would mark the drive as having lost shards.
 func checkReleasedStarts(s *set.Set, dir string) error {
 	var errs []error
 	for drive, old := range s.Starts {
 		got, err := set.ReadStartTokens(filepath.Join(dir, drive))
-		switch {
+		switch _, notMarked := os.Stat(filepath.Join(dir, drive, "lost-shards")); {
 		case err != nil:
 			errs = append(errs, err)
-		case len(got.Next) == 0 && got.Last != "" && got.Last != old.Last:
-			// The other nodes took so long to start that this one has already recorded its new token.
-		case got.Last != old.Last || len(got.Next) != len(old.Next)+1 || !slices.Equal(got.Next[:len(old.Next)], old.Next):
-			errs = append(errs, fmt.Errorf("%s: start.json has %+v, want %+v and one new token", drive, got, old))
+		case notMarked == nil:
+			errs = append(errs, fmt.Errorf("%s: the tokens %+v were mistaken for a restored drive", drive, old))
+		case got.Last == old.Last && slices.Equal(got.Next, old.Next):
+			errs = append(errs, fmt.Errorf("%s: start.json has %+v, want a new token", drive, got))
 		}
 	}
 	return errors.Join(errs...)

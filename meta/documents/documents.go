@@ -57,6 +57,23 @@ func List(ctx context.Context, querier Querier, collection string, knownRevision
 	}
 }
 
+// Get returns the document with the given non-empty name, or nil if it does not exist.
+func Get(ctx context.Context, querier Querier, collection, name string) (*metapb.Document, error) {
+	for after := name[:len(name)-1]; ; { // a listing can only start after a name
+		q := &metapb.ListDocuments{Collection: collection, Limit: 1, After: after}
+		a, err := querier.Query(ctx, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_ListDocuments{ListDocuments: q}})
+		if err != nil {
+			return nil, fmt.Errorf("get %s from %s: %w", name, collection, err)
+		}
+		if len(a.Documents) == 0 || a.Documents[0].Name > name {
+			return nil, nil
+		}
+		if after = a.Documents[0].Name; after == name {
+			return a.Documents[0], nil
+		}
+	}
+}
+
 // ApplyChanges applies changes atomically and returns the new revision. A change without a value
 // deletes its document.
 func ApplyChanges(ctx context.Context, applier Applier, changes ...*metapb.DocumentChange) (revision uint64, err error) {

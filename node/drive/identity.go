@@ -112,9 +112,6 @@ func (d *Drive) RaiseFormat() error {
 	return d.writeFile(identityName, append(b, '\n'))
 }
 
-// startFileName is the name of the file that the server writes to this drive each time it starts.
-const startFileName = "start.json"
-
 // NodeDirName is the name of a directory for a node's own files, if the node has no other place for
 // them than a drive.
 const NodeDirName = ".holdfast"

@@ -21,19 +21,18 @@ import (
 // call to ClearLostShards.
 func (d *Drive) HasLostShards() bool { return d.lost.Load() }
 
+// MarkLostShards durably records that the drive has lost an unknown set of shards.
+func (d *Drive) MarkLostShards() error {
+	d.lost.Store(true)
+	return d.inOwnDirectory(func() error { return d.classifyError(d.writeFile(lostName, nil)) })
+}
+
 // ClearLostShards records that the lost shards have been identified. Call it once all groups have
 // been scrubbed after the loss.
 func (d *Drive) ClearLostShards() {
 	d.lost.Store(false)
-	if d.beginOp() != nil {
-		return
-	}
-	defer d.endOp()
-	if d.checkDirIdentity() != nil { // the path may now belong to a different drive
-		return
-	}
-	if err := d.writeFile(lostName, []byte(d.corruptEnd.String())); err != nil {
-		d.log.Warn("cannot record scrub completion; the scrub will run again after a restart", "error", d.classifyError(err))
+	if err := d.inOwnDirectory(func() error { return d.classifyError(d.writeFile(lostName, []byte(d.corruptEnd.String()))) }); err != nil {
+		d.log.Warn("cannot record scrub completion; the scrub will run again after a restart", "error", err)
 	}
 }
 

@@ -103,6 +103,9 @@ func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, onW
 	err := w.d.append(ctx, kindShard, [][]byte{payload}, func(op *index.Op) {
 		op.Kind, op.Shard = index.Put, h
 	}, onWritten)
+	if observe := w.d.onCommit.Load(); observe != nil && err == nil {
+		(*observe)(ctx, w.spec.Data)
+	}
 	return w.d.classifyError(err)
 }
 

@@ -20,8 +20,8 @@ import (
 	"holdfast/scripts/faults/stock"
 )
 
-// mixedBackupsMessage is part of the startup error of a node that was restored from an old backup.
-const mixedBackupsMessage = "different backups were mixed"
+// restoredDriveMessage is part of the warning about a drive that was restored from an old backup.
+const restoredDriveMessage = "a drive is older than the metadata"
 
 // disasterMain implements the "worst" command, which tests disaster recovery: losing the cluster
 // secret, restoring a node from an old backup, and permanently losing half of the nodes.
@@ -133,29 +133,19 @@ func (d *disasterTest) testLostSecret(ctx context.Context) error {
 	return d.verifyVersions(ctx, nil)
 }
 
-// restoreDetectionDelay is how long a node must run after a backup is taken before it can detect
-// that the backup is stale.
-const restoreDetectionDelay = 40 * time.Second
-
-// testStaleRestore restores one node from an outdated backup and checks that the node refuses to
-// start. It then wipes the drive and checks that the node starts.
+// testStaleRestore restores a drive from an outdated backup, and checks that its node detects this
+// and that redundancy returns.
 func (d *disasterTest) testStaleRestore(ctx context.Context) error {
 	f := d.fleet
 	m := f.members[d.rand.IntN(len(f.members))]
 	old := filepath.Join(f.dir, "old")
-	if err := errors.Join(m.stop(), copyTree(ctx, m.drives[0], old), m.start(ctx), sleep(ctx, restoreDetectionDelay), m.stop(), os.RemoveAll(m.drives[0]), os.Rename(old, m.drives[0]), m.launch()); err != nil {
+	if err := errors.Join(m.stop(), copyTree(ctx, m.drives[0], old), m.start(ctx), m.stop(), os.RemoveAll(m.drives[0]), os.Rename(old, m.drives[0]), m.start(ctx)); err != nil {
 		return err
 	}
-	select {
-	case <-m.done:
-		m.exitExpected = true
-	case <-time.After(startTimeout):
-		return fmt.Errorf("%s did not exit after being restored from an outdated backup", m.host.Name)
+	if text := tailFile(m.logPath(), 64<<10); !strings.Contains(text, restoredDriveMessage) {
+		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, restoredDriveMessage, text)
 	}
-	if text := tailFile(m.logPath(), 4000); !strings.Contains(text, mixedBackupsMessage) {
-		return fmt.Errorf("the log of %s does not contain %q:\n%s", m.host.Name, mixedBackupsMessage, text)
-	}
-	if err := errors.Join(os.RemoveAll(m.drives[0]), m.start(ctx), f.waitFullRedundancy(ctx, redundancyTimeout)); err != nil {
+	if err := f.waitFullRedundancy(ctx, redundancyTimeout); err != nil {
 		return err
 	}
 	return d.verifyVersions(ctx, nil)

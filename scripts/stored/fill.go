@@ -43,21 +43,15 @@ func recordEverything(scheme string, stopSignal syscall.Signal) func(context.Con
 	return func(ctx context.Context, d *set.Deployment) {
 		s := d.Set
 		s.Killed, s.AuditLines = stopSignal == syscall.SIGKILL, make([]int, len(s.Nodes))
-		// Start the servers three times, so that start.json contains both a recorded token and a list
-		// of pending tokens. The first run lasts until the system group has recorded the start token,
-		// and includes the slow background work. The other two stop before their tokens are recorded.
 		d.Start(ctx)
 		withFiller(ctx, d, func(f *filler) {
 			f.storeReencodedObjects(scheme)
 			f.rotateAndReplicate()
 		})
-		d.Fail(awaitStartTokens(ctx, d.Dir, s))
-		d.Restart(ctx)
 		d.Restart(ctx)
 		withFiller(ctx, d, (*filler).fill)
 		if !s.Killed {
 			d.BackUp(ctx)
-			d.Restart(ctx) // the tokens may have been recorded by now
 		}
 		d.Stop(stopSignal)
 		d.Fail(errors.Join(recordStartTokens(d.Dir, s), recordAuditLineCounts(d.Dir, s)))

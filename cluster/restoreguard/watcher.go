@@ -1,0 +1,191 @@
+package restoreguard
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/id"
+	"holdfast/internal/wait"
+	"holdfast/meta/documents"
+	"holdfast/proto/metapb"
+)
+
+// watcher maintains the tokens of one open drive.
+type watcher struct {
+	*Guard
+	drive Drive
+	wake  chan struct{}
+
+	compared atomic.Bool
+	changed  atomic.Bool                  // the drive needs a new token
+	check    atomic.Pointer[pendingCheck] // nil if no shards need to be checked
+
+	commitMu sync.Mutex
+	fromMs   int64 // of the newest token, which may not be recorded yet
+	oldData  bool  // old data was committed since the newest token
+	// announced is closed after an attempt to record a token with oldData set. It is nil while the
+	// drive receives only recent data.
+	announced chan struct{}
+}
+
+func newWatcher(g *Guard, d Drive) *watcher {
+	w := &watcher{Guard: g, drive: d, wake: make(chan struct{}, 1), fromMs: g.recentMs()}
+	w.changed.Store(true)
+	d.ObserveCommits(w.onCommit)
+	return w
+}
+
+// onCommit is called after a shard is durable and before it is acknowledged. If the recorded token
+// does not cover the shard, onCommit waits for a new token.
+func (w *watcher) onCommit(ctx context.Context, data id.Data) {
+	w.commitMu.Lock()
+	w.changed.Store(true)
+	if w.periodFrom(w.fromMs).Contains(data) {
+		w.commitMu.Unlock()
+		return
+	}
+	if w.oldData = true; w.announced == nil {
+		w.announced = make(chan struct{})
+		wait.Signal(w.wake)
+	}
+	announced := w.announced
+	w.commitMu.Unlock()
+	wait.SleepOrWake(ctx, maxDelay, announced)
+}
+
+func (w *watcher) run(ctx context.Context) {
+	for failures := 0; w.watcherOf(w.drive) == w; {
+		delay := wait.NextTick(tokenInterval)
+		if err := w.update(ctx, attemptTimeout); err == nil {
+			failures = 0
+		} else {
+			if failures++; failures == 1 && ctx.Err() == nil && !w.drive.Status().Out {
+				w.cfg.Logger.Warn("cannot update the restore detection token of a drive; will retry", "drive", w.drive.ID(), "error", err)
+			}
+			delay = wait.Backoff(failures, minBackoff, maxBackoff)
+		}
+		if !wait.SleepOrWake(ctx, delay, w.wake) {
+			if w.changed.Load() && !w.drive.Status().Out {
+				_ = w.update(context.WithoutCancel(ctx), maxDelay) // the previous token remains valid
+			}
+			return
+		}
+	}
+}
+
+// startToken returns the content of the next token, and whether one is needed. The caller must call
+// finish with the result of its attempt to record the token.
+func (w *watcher) startToken() (t token, needed bool, finish func(error)) {
+	w.commitMu.Lock()
+	defer w.commitMu.Unlock()
+	// A token with oldData needs a successor, even if the drive is idle by then.
+	if needed = w.changed.Swap(w.oldData); needed {
+		w.fromMs = w.recentMs()
+	}
+	if !w.oldData {
+		w.announced = nil
+	}
+	t, w.oldData = token{fromMs: w.fromMs, oldData: w.oldData}, false
+	announced := w.announced
+	return t, needed, func(err error) {
+		w.commitMu.Lock()
+		defer w.commitMu.Unlock()
+		if err != nil && needed {
+			w.changed.Store(true)
+			w.oldData = w.oldData || t.oldData
+		}
+		select {
+		case <-announced:
+		default:
+			if announced != nil {
+				close(announced)
+			}
+		}
+	}
+}
+
+// update compares the drive's tokens with the recorded token, and records a new one if necessary.
+func (w *watcher) update(ctx context.Context, timeout time.Duration) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	next, needed, finish := w.startToken()
+	defer func() { finish(err) }()
+	text, err := w.drive.ReadStartFile()
+	if err != nil {
+		return err
+	}
+	doc, err := documents.Get(ctx, w.cfg.Metadata, collection, w.drive.ID().String())
+	if err != nil {
+		return err
+	}
+	file, recorded := parseFile(text), string(doc.GetValue())
+	differs, err := w.recordFindings(ctx, file, doc)
+	if err != nil {
+		return err
+	}
+	defer w.compared.Store(true) // startup also waits for the first attempt to record a token
+	if !needed && !differs {
+		return nil
+	}
+	next.timeMs = max(w.cfg.Now().UnixMilli(), parseToken(recorded).timeMs+1, parseToken(file.Last).timeMs+1)
+	if c := w.check.Load(); c != nil { // the check must survive a restart
+		next.fromMs = min(next.fromMs, c.fromMs)
+	}
+	value := next.encode()
+	if err := file.withNext(recorded, value).writeTo(w.drive); err != nil {
+		return err
+	}
+	change := &metapb.DocumentChange{Collection: collection, Name: w.drive.ID().String(), Value: []byte(value), IfRevision: doc.GetRevision(), IfAbsent: doc == nil}
+	if _, err := documents.ApplyChanges(ctx, w.cfg.Metadata, change); err != nil {
+		return err
+	}
+	return tokenFile{Last: value}.writeTo(w.drive)
+}
+
+// recordFindings acts on a comparison of the file with the recorded token in doc, which may be nil.
+// It reports whether they differ.
+func (w *watcher) recordFindings(ctx context.Context, file tokenFile, doc *metapb.Document) (differs bool, err error) {
+	older, newer := file.compare(string(doc.GetValue()))
+	if newer {
+		if err := w.reportNewerDrive(ctx, parseToken(file.Last), doc.GetRevision()); err != nil {
+			return true, err
+		}
+	}
+	switch recorded := parseToken(string(doc.GetValue())); {
+	case w.cfg.IsMetadata(w.drive.ID()):
+	case older:
+		w.cfg.Logger.Warn("a drive is older than the metadata, probably because it was restored; its missing shards will be rebuilt",
+			"drive", w.drive.ID(), "path", w.drive.Status().Path)
+		return true, w.drive.MarkLostShards()
+	case newer: // the drive may have deleted shards that the metadata references again
+		w.requestCheck(0)
+	case w.compared.Load() || doc == nil:
+	case recorded.oldData && !w.drive.WasCleanShutdown():
+		w.requestCheck(0)
+	case recorded.timeMs == 0 && w.drive.WasCleanShutdown(): // an upgrade
+		w.requestCheck(w.recentMs())
+	default:
+		w.requestCheck(recorded.fromMs)
+	}
+	return older || newer, nil
+}
+
+func (w *watcher) requestCheck(fromMs int64) {
+	w.check.Store(&pendingCheck{fromMs: fromMs})
+	wait.Signal(w.checkNeeded)
+}
+
+// reportNewerDrive reports that the metadata has lost a token that followed the given revision.
+func (w *watcher) reportNewerDrive(ctx context.Context, lost token, revision uint64) error {
+	var lostAt time.Time
+	if lost.timeMs != 0 {
+		lostAt = time.UnixMilli(lost.timeMs)
+	} else if reset, err := documents.Get(ctx, w.cfg.Metadata, collection, resetDocument); err != nil || reset.GetRevision() > revision {
+		return err
+	}
+	st := w.drive.Status()
+	w.cfg.Logger.Warn("a drive is newer than the metadata, which has lost changes; see `holdfast admin status`", "drive", st.ID, "path", st.Path)
+	return w.cfg.OnNewerDrive(ctx, st, revision, lostAt)
+}
