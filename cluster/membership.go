@@ -37,7 +37,9 @@ type Membership struct {
 	Drives Drives
 	// MetadataPaths lists the directories of the local metadata drives.
 	MetadataPaths []string
-	Cluster       id.Cluster
+	// EmptyPaths lists the directories that were empty at startup. Join does not warn about their drives.
+	EmptyPaths []string
+	Cluster    id.Cluster
 	// Node is the local node. In single-process mode it is the zero value, and only the drives are
 	// registered.
 	Node gossip.Node
@@ -270,7 +272,9 @@ func (m Membership) classifyMissingDrives(ctx context.Context, result *JoinResul
 				continue // belongs to another node
 			}
 			if !usedPaths[filepath.Clean(old.Path)] {
-				m.Logger.Warn("a drive is missing; mount the original disk or an empty replacement, then restart the server", "drive", drive, "path", old.Path)
+				if !slices.Contains(m.EmptyPaths, old.Path) {
+					m.Logger.Warn("a drive is missing; mount the original disk or an empty replacement, then restart the server", "drive", drive, "path", old.Path)
+				}
 				result.Absent = append(result.Absent, drive)
 				continue
 			}

@@ -33,6 +33,7 @@ type drivePlan struct {
 	fresh   bool // all directories are empty, as at the first start of a cluster
 	cluster id.Cluster
 	format  []string         // empty directories that become new drives
+	omitted []string         // directories that openDrives leaves untouched
 	open    []string         // formatted drives
 	skipped map[string]error // directories on failed or missing devices, with the reason
 }
@@ -40,7 +41,7 @@ type drivePlan struct {
 // planDrives decides what to do with each data directory, without modifying any of them. It returns
 // an error if the directories cannot be used together.
 //
-// If other directories are already formatted, an empty directory is treated as the replacement for
+// If other directories are already formatted, an empty directory may become the replacement for
 // a lost drive. It gets a new ID, because a drive that has lost its data must never vote or serve
 // requests under its old ID. A directory on a failed device is skipped, so that the server can
 // still start with the other drives.

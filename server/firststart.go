@@ -1,6 +1,8 @@
 package server
 
 import (
+	"slices"
+
 	"github.com/dgraph-io/badger/v4"
 
 	"holdfast/erasure"
@@ -37,12 +39,11 @@ func (s *storage) initialScheme() (erasure.Scheme, error) {
 
 // allDrivesUnused reports whether all drives are open and none holds shards or metadata.
 func (s *storage) allDrivesUnused() bool {
-	for _, d := range s.drives {
-		if d.Status().Shards > 0 || hasAnyKeys(d.KV().Badger()) || hasStoredCopies(d) {
-			return false
-		}
-	}
-	return len(s.drives) == len(s.cfg.driveDirs())
+	return len(s.drives) == len(s.cfg.driveDirs()) && !slices.ContainsFunc(s.drives, isDriveUsed)
+}
+
+func isDriveUsed(d *drive.Drive) bool {
+	return d.Status().Shards > 0 || hasAnyKeys(d.KV().Badger()) || hasStoredCopies(d)
 }
 
 // hasStoredCopies reports whether a drive may hold metadata that the revive command can restore.

@@ -79,6 +79,8 @@ func (s *storage) tryOpenDrives(ctx context.Context, plan drivePlan, previous []
 			config.ID = s.setup.drives[dirs[i]]
 		}
 		switch {
+		case slices.Contains(plan.omitted, dirs[i]):
+			return false
 		case plan.skipped[dirs[i]] != nil:
 			results[i] = plan.skipped[dirs[i]]
 		case previous != nil && (!isRetryable(previous[i]) || kind.Is(drive.CheckSpace(config), kind.Full)):
@@ -96,16 +98,13 @@ func (s *storage) tryOpenDrives(ctx context.Context, plan drivePlan, previous []
 			unlock, _ := s.lockPath(context.Background(), path) // nothing else holds the lock yet
 			go func() {
 				defer unlock()
-				if <-opened; results[i] == nil {
+				if <-opened; drives[i] != nil {
 					_ = s.closeUnusedDrive(filepath.Clean(path), drives[i]) // the next Open recovers or fails
 				}
 			}()
-		} else if errs[i] = results[i]; errs[i] == nil {
+		} else if errs[i] = results[i]; drives[i] != nil {
 			s.drives = append(s.drives, drives[i])
 			s.unopened.remove(path)
-			if slices.Contains(plan.format, path) && !plan.fresh {
-				s.fresh = append(s.fresh, drives[i].ID())
-			}
 		}
 	}
 	return errs
@@ -132,7 +131,7 @@ func (s *storage) checkOpenErrors(plan drivePlan, errs []error) error {
 		}
 	}
 	switch err := errors.Join(errs...); {
-	case len(s.drives) > 0 || err == nil:
+	case len(s.drives) > 0 || err == nil || s.setup != nil && len(s.emptyDirs) > 0:
 		return nil
 	case !errors.Is(err, drive.ErrIndispensable):
 		return fmt.Errorf("cannot open any drive: %w", err)

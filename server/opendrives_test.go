@@ -80,10 +80,10 @@ func TestLateMountIsRetriedAfterTransientError(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs.failures.Store(1)
-	if _, err := st.openLateDrive(t.Context(), fs.path, nil); err == nil || reopen.IsPermanent(err) {
+	if _, err := st.attachLateDrive(t.Context(), st.driveConfig(fs.path)); err == nil || reopen.IsPermanent(err) {
 		t.Fatalf("got error %v, want one that is retried", err)
 	}
-	if _, err := st.openLateDrive(t.Context(), fs.path, nil); err != nil {
+	if _, err := st.attachLateDrive(t.Context(), st.driveConfig(fs.path)); err != nil {
 		t.Fatal(err)
 	}
 	waitForServedDrive(t, served)

@@ -38,9 +38,7 @@ func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() [
 		Drives: s, Groups: s.host, GroupStatus: groupStatus, DriveStatuses: dataDrives, Scheme: scheme, Serve: s.serve, Logger: s.cfg.Logger,
 	})
 	for _, path := range s.latePaths {
-		s.opener.OpenInBackground(s.driveConfig(path), func(ctx context.Context, suspect error) (*drive.Drive, error) {
-			return s.openLateDrive(ctx, path, suspect)
-		})
+		s.openInBackground(path)
 	}
 }
 

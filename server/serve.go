@@ -319,10 +319,18 @@ func (s *server) registerAndStart(
 ) error {
 	s.register, s.deregister = members.Join, members.Leave
 	var state cluster.JoinResult
-	if err := retry(ctx, "a metadata quorum", func(ctx context.Context) (err error) {
-		state, err = members.Join(ctx)
-		return err
-	}); err != nil {
+	register := func() error {
+		if err := retry(ctx, "a metadata quorum", func(ctx context.Context) (err error) {
+			state, err = members.Join(ctx)
+			return err
+		}); err != nil {
+			return err
+		}
+		s.directory.NotifyLayoutChanged()
+		return retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) })
+	}
+	members.EmptyPaths = s.core.storage.emptyDirs
+	if err := register(); err != nil {
 		return err
 	}
 	// Discard the formation plan only now. Until the cluster record exists, the plan holds the only
@@ -332,12 +340,15 @@ func (s *server) registerAndStart(
 			return err
 		}
 	}
-	s.directory.NotifyLayoutChanged()
-	if err := retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) }); err != nil {
-		return err
-	}
 	if err := s.checkSchemeFlag(); err != nil {
 		return err
+	}
+	if len(members.EmptyPaths) > 0 {
+		waiting := s.useEmptyDirs(ctx, members.EmptyPaths)
+		extraJobs = append(extraJobs, func(ctx context.Context) { s.watchEmptyDirs(ctx, waiting) })
+		if err := register(); err != nil {
+			return err
+		}
 	}
 	s.startRestoreGuard()
 	if err := retry(ctx, "a metadata quorum", s.waitDrivesCompared); err != nil {
