@@ -10,6 +10,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/plaintext"
 	"holdfast/internal/wait"
+	"holdfast/meta/raftgroup"
 )
 
 // emptyDirInterval is the time between checks of the empty directories that await confirmation.
@@ -92,13 +93,12 @@ func (s *server) confirmationAdvice(path string) string {
 func (s *server) abandonedDrives(ctx context.Context) (drives []id.Drive) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	status := s.core.storage.host.Status
-	if s.network != nil {
-		status = s.network.router.Status
-	}
-	for _, g := range status(ctx).Groups {
-		for _, r := range g.Replicas {
-			drives = append(drives, r.VotesFor...)
+	for _, g := range s.groupStatus(ctx).Groups {
+		hasRejoined := func(d id.Drive) bool {
+			return slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == d })
+		}
+		for _, r := range g.Recoveries {
+			drives = append(drives, slices.DeleteFunc(slices.Clone(r.Abandoned), hasRejoined)...)
 		}
 	}
 	return drives
