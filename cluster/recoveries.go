@@ -120,6 +120,9 @@ func FindRecoveries(status raftgroup.Status) (found Recoveries) {
 			found.add(Recovery{ID: r.ID, Kind: how, Time: r.Time, Parts: []string{fmt.Sprintf("%d-%d", status.Groups[i].Group, r.Start.Index)}})
 		}
 	}
+	for drive, r := range status.Lapsed {
+		found.add(Recovery{ID: drive.String(), Kind: OtherHistory, Time: r.Time, Parts: []string{r.ID}})
+	}
 	for _, d := range status.Drives {
 		for _, k := range d.Kept {
 			found.add(Recovery{ID: d.Drive.String(), Kind: OtherHistory, Time: k.Since, Parts: []string{fmt.Sprintf("%d-%d", k.Group, k.Since.UnixMilli())}})

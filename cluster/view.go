@@ -115,12 +115,6 @@ func (v *View) IsRetired(d id.Drive) bool {
 	return drive != nil && drive.State == metapb.Drive_RETIRED
 }
 
-// IsRemoved reports whether an operator has removed drive d from the cluster.
-func (v *View) IsRemoved(d id.Drive) bool {
-	found := v.findDrive(d)
-	return found != nil && found.Removed
-}
-
 // IsMetadata reports whether d is a metadata drive.
 func (v *View) IsMetadata(d id.Drive) bool {
 	drive := v.findDrive(d)

@@ -77,3 +77,13 @@ func TestLossOfGroupWithGaps(t *testing.T) {
 		}
 	}
 }
+
+func TestForcedQuorumIsNotRetriedOnceGroupHasLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g := &fakeGroups{forcedFrom: map[uint32][]id.Drive{}, status: raftgroup.Status{Groups: []raftgroup.GroupStatus{{Leader: id.Drive{8}}}}}
+		r := New(Config{Groups: g, Logger: slog.New(slog.DiscardHandler)})
+		if err := r.forceQuorum(t.Context(), replica.RestoreRequest{}); err != nil || len(g.forcedFrom[0]) != 1 {
+			t.Errorf("%d attempts, %v", len(g.forcedFrom[0]), err)
+		}
+	})
+}

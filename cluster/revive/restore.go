@@ -160,6 +160,9 @@ func (r *Reviver) forceQuorum(ctx context.Context, request replica.RestoreReques
 		if !kind.Is(err, kind.Unavailable) || wait.Sleep(ctx, wait.Backoff(failures, pollInterval, electionTimeout)) != nil {
 			return fmt.Errorf("group %d: %w", request.Source.Group, err)
 		}
+		if !r.cfg.Groups.Status(ctx).Groups[request.Source.Group].Leader.IsZero() { // the missing drives may have returned
+			return nil
+		}
 		r.cfg.Logger.Warn("cannot force a quorum in a metadata group; will retry", "group", request.Source.Group, "drive", request.Source.Drive, "error", err)
 	}
 }

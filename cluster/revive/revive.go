@@ -255,7 +255,7 @@ func detectQuorumLoss(g *raftgroup.GroupStatus) (LostGroup, bool) {
 		vote = nil
 	}
 	// The voters have gone back in time, and refuse to lead.
-	outdated := best.Outdated || isStandby(&best) && slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Outdated })
+	outdated := slices.ContainsFunc(g.Replicas, func(r raftgroup.ReplicaStatus) bool { return r.Outdated })
 	if !outdated && g.CanElect(best.Voters, vote) {
 		return LostGroup{}, false
 	}

@@ -37,7 +37,7 @@ func allowedUnreachable() map[string]string {
 // externallyCalledMethods lists methods that the standard library or another module calls through
 // an interface.
 func externallyCalledMethods() []string {
-	return []string{"Debugf", "GoString", "Infof", "LogValue", "MarshalJSON", "MarshalText", "UnmarshalJSON", "Warningf"}
+	return []string{"Debugf", "FirstIndex", "GoString", "Infof", "InitialState", "LogValue", "MarshalJSON", "MarshalText", "UnmarshalJSON", "Warningf"}
 }
 
 // TestCodeHasCallersOutsideTests follows the calls from every main function, including those in

@@ -67,7 +67,8 @@ type Use struct {
 }
 
 // HasLapsed reports whether the latest recovery of h was put aside: a history that it superseded has
-// accepted changes after the recovered history was last used. all must describe every replica of every
+// accepted changes to objects after the recovered history was last used. Changes to group 0 do not
+// count, because every start makes some. all must describe every replica of every
 // group, and the two histories must not have been able to run at the same time.
 func HasLapsed(h *History, all []Use) bool {
 	recovery := h.LastRecovery()
@@ -84,7 +85,7 @@ func HasLapsed(h *History, all []Use) bool {
 	}
 	return slices.ContainsFunc(all, func(u Use) bool {
 		r := recovered[u.Group]
-		return r != nil && u.LastChange.After(lastUsed) && CompareRecoveries(r, &u.History) > 0 && Diverged(r, &u.History)
+		return r != nil && u.Group != 0 && u.LastChange.After(lastUsed) && CompareRecoveries(r, &u.History) > 0 && Diverged(r, &u.History)
 	})
 }
 

@@ -227,11 +227,6 @@ func DecodeAddedMember(b []byte) (map[uint64]id.Drive, error) {
 	return map[uint64]id.Drive{raftID: id.Drive(drive)}, nil
 }
 
-// HasQuorum reports whether the remaining drives include a majority of the voters.
-func HasQuorum(voters, remaining []id.Drive) bool {
-	return IsQuorum(voters, func(d id.Drive) bool { return slices.Contains(remaining, d) })
-}
-
 // VoterOnDrive returns the raft ID of the voter on drive d, or 0.
 func (c *Config) VoterOnDrive(d id.Drive) uint64 { return c.findOnDrive(d, c.Conf.Voters) }
 

@@ -113,7 +113,7 @@ type ReplicaStatus struct {
 	Failed      string     // the error that stopped the replica, if any
 	// Standbys lists the drives of the standbys in the replica's configuration.
 	Standbys []id.Drive `json:",omitempty"`
-	// LastChange is the time of the last command in the log. LastChange and History are set only if
+	// LastChange is the time of the last change in the log. LastChange and History are set only if
 	// the replica has no leader.
 	LastChange time.Time        `json:",omitzero"`
 	History    *history.History `json:",omitempty"`
@@ -181,6 +181,9 @@ type KeptReplica struct {
 type Status struct {
 	Groups []GroupStatus
 	Drives []DriveStatus
+	// Lapsed lists the drives of a single server that were rejected with replica.ErrLapsedRecovery, each
+	// with its latest recovery.
+	Lapsed map[id.Drive]history.Recovery `json:"-"`
 }
 
 // Merge adds the status that one drive reported for the group.

@@ -10,7 +10,7 @@
 //	"rc" | group u32                        range ID u64 | raft ID u64 | index of the last snapshot u64
 //	                                        | configuration
 //	"ra" | group u32                        raft ID u64 | applied index u64 | term of that entry u64
-//	                                        | [time of the last command in ms u64]
+//	                                        | [time of the last change in ms u64]
 //	"rk" | group u32 | log range ID u64     a kept replica, as JSON
 //	"rf" | group u32                        raft ID u64 | lost members
 //

@@ -58,13 +58,12 @@ func (l *loop) claim(r *replica) *history.Claim {
 	return &history.Claim{History: r.history, Active: active, Electing: !active && !l.isIsolated(r), NextRaftID: r.config.Next}
 }
 
-// localClaims returns the histories of the group's other replicas on this host, by drive.
-func (l *loop) localClaims(r *replica) map[id.Drive]*history.Claim {
-	claims := map[id.Drive]*history.Claim{}
-	for drive, other := range l.host.allLoops() {
+// localClaims returns the histories of the group's other replicas on this host.
+func (l *loop) localClaims(r *replica) (claims []*history.Claim) {
+	for _, other := range l.host.allLoops() {
 		if peer := other.runningReplica(r.group); peer != nil && other != l {
 			peer.historyMu.Lock()
-			claims[drive] = &history.Claim{History: peer.history}
+			claims = append(claims, &history.Claim{History: peer.history})
 			peer.historyMu.Unlock()
 		}
 	}
@@ -73,8 +72,8 @@ func (l *loop) localClaims(r *replica) map[id.Drive]*history.Claim {
 
 // judgeLocally stops r if a recovery on this host has superseded it.
 func (l *loop) judgeLocally(r *replica) {
-	for drive, peer := range l.localClaims(r) {
-		if !r.stopped && l.judge(r.group, drive, peer) == history.Yield {
+	for _, peer := range l.localClaims(r) {
+		if !r.stopped && l.judge(r.group, peer) == history.Yield {
 			l.yield(r.group, &peer.History, func() {})
 		}
 	}
@@ -105,14 +104,9 @@ func (l *loop) sendClaim(group uint32, to id.Drive, kind ControlKind) {
 }
 
 // judge returns the verdict on the group's running or halted replica, given the claim of another drive.
-func (l *loop) judge(group uint32, drive id.Drive, peer *history.Claim) history.Verdict {
+func (l *loop) judge(group uint32, peer *history.Claim) history.Verdict {
 	if r := l.replicas[group]; r != nil {
-		own := l.claim(r)
-		verdict := history.Judge(own, peer)
-		if verdict == history.Yield && own.Active && l.cfg.IsRemoved != nil && l.cfg.IsRemoved(drive) {
-			return history.Ignore // the operator has decided to continue without that drive
-		}
-		return verdict
+		return history.Judge(l.claim(r), peer)
 	}
 	switch own := l.halted[group].history; {
 	case isCovered(own.Last, &peer.History) || history.Judge(&history.Claim{History: own}, peer) == history.Cooperate:
@@ -130,7 +124,7 @@ func (l *loop) onClaim(m *Message) {
 		l.sendClaim(m.Group, m.From, ClaimReport)
 	}
 	l.claims[claimKey{m.Group, m.From}] = peerClaim{peer, l.tick}
-	switch r, verdict := l.replicas[m.Group], l.judge(m.Group, m.From, peer); {
+	switch r, verdict := l.replicas[m.Group], l.judge(m.Group, peer); {
 	case verdict == history.Yield:
 		l.yield(m.Group, &peer.History, func() {})
 	case verdict == history.Cooperate && r != nil:
@@ -142,7 +136,7 @@ func (l *loop) onClaim(m *Message) {
 // replicas share one history. Otherwise it returns nil.
 func (l *loop) cooperatingHistory(m *Message) *history.History {
 	peer := l.claims[claimKey{m.Group, m.From}].claim
-	if peer == nil || peer.History.Last.Index == 0 || l.judge(m.Group, m.From, peer) != history.Cooperate {
+	if peer == nil || peer.History.Last.Index == 0 || l.judge(m.Group, peer) != history.Cooperate {
 		return nil
 	}
 	return &peer.History

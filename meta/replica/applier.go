@@ -294,7 +294,7 @@ func (a *applier) applyEntry(s *raftstate.RangeStore, j *applyJob, e *pb.Entry) 
 		a.shared.Publish(c, e.GetData())
 		j.r.deleted.Observe(c.Cmd, res)
 		a.sampleDeletion(j.r, c.Cmd)
-		if c.Cmd.NowMs > 0 {
+		if isChange(j.r.group, c.Cmd) {
 			j.r.lastChange.Store(c.Cmd.NowMs)
 		}
 	}

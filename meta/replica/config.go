@@ -95,8 +95,6 @@ type Config struct {
 	// IsDraining, if set, reports whether a drive is being drained and so should not lead any
 	// group.
 	IsDraining func(drive id.Drive) bool
-	// IsRemoved, if set, reports whether an operator has removed a drive from the cluster.
-	IsRemoved func(drive id.Drive) bool
 	// RandomTerms reports whether all nodes support random terms (see package history). By default,
 	// they do.
 	RandomTerms func() bool

@@ -5,6 +5,7 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+	"google.golang.org/protobuf/proto"
 
 	"holdfast/meta/history"
 )
@@ -112,4 +113,24 @@ func (l *loop) observeCommit(r *replica, committed history.EntryID) bool {
 	}
 	l.processAllReady(r)
 	return false
+}
+
+// discountOutdatedTerms returns the vote request in m. An outdated quorum may have elected a leader before
+// it learned of a newer replica, and the empty entry of that term would keep the newer replica from
+// winning. If such entries are the only obstacle, the result is a copy that Raft accepts.
+func (r *replica) discountOutdatedTerms(m *Message) *pb.Message {
+	if !r.outdated || !r.lacks(m.Stamp.Last) {
+		return m.Raft
+	}
+	last := r.st.LastID()
+	index := last.Index
+	for index > r.hard.Commit && r.st.Ref(index).Size == 0 && r.st.Ref(index).Term > m.Raft.GetLogTerm() {
+		index--
+	}
+	if term, _ := r.st.Term(index); index == last.Index || term > m.Raft.GetLogTerm() || index > m.Raft.GetIndex() {
+		return m.Raft
+	}
+	request := proto.CloneOf(m.Raft)
+	request.Index, request.LogTerm = &last.Index, &last.Term
+	return request
 }

@@ -1,6 +1,9 @@
 package replica
 
 import (
+	"maps"
+	"slices"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/id"
@@ -99,7 +102,12 @@ func (l *loop) finishOldRecovery(r *replica) {
 	}
 	l.becomeSoleVoter(r, func(h *history.History, _ *raftgroup.Config) {
 		h.Advance(history.EntryID{Index: h.Last.Index + 1, Term: r.hard.Term + 1})
-	}, func(error) {}) // the status reports a failure
+	}, func(err error) {
+		if err == nil { // otherwise the status reports the failure
+			survivors := slices.DeleteFunc(slices.Collect(maps.Keys(r.config.Members)), func(raftID uint64) bool { return !exists(raftID) })
+			l.replicas[r.group].oldSurvivors = r.config.MemberDrives(survivors)
+		}
+	})
 }
 
 // isFromOldGeneration reports whether m comes from a non-member that a recovery has excluded. It covers

@@ -36,6 +36,9 @@ func newRevivedSim(t *testing.T) *sim {
 	time.Sleep(10 * time.Second) // the other survivor adopts the term
 	s.restartOnly(0, 1)
 	s.checkKeys(5)
+	if time.Sleep(30 * time.Second); !s.hasReplicas(1) {
+		t.Fatal("the second survivor was dropped before the group had grown")
+	}
 	s.grow(2)
 	s.putKeys(1, 10)
 	return s

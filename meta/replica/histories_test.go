@@ -319,7 +319,7 @@ func TestSingleServerContinuesHistoryThatItUsedLast(t *testing.T) {
 		write(h, "revived")
 		write(open(drives[:2]...), "continued")
 		h = open(drives...)
-		if got := mustGet(t, h, 1, "k"); got != "continued" || !errors.Is(drives[2].Failed(), replica.ErrLapsedRecovery) {
+		if got := mustGet(t, h, 1, "k"); got != "continued" || !errors.Is(drives[2].Failed(), replica.ErrLapsedRecovery) || len(h.Status(t.Context()).Lapsed) != 1 {
 			t.Errorf("read %q; the revived drive reports %v", got, drives[2].Failed())
 		}
 		if err := errors.Join(h.RemoveDrive(drives[2].ID), h.AddDrive(t.Context(), drives[2].Handle())); !errors.Is(err, replica.ErrLapsedRecovery) {
@@ -332,5 +332,36 @@ func TestSingleServerContinuesHistoryThatItUsedLast(t *testing.T) {
 			t.Errorf("read %q; kept %+v", got, h.Kept(drives[0].ID))
 		}
 		mustClose(t, h)
+	})
+}
+
+// The restored hosts elect a leader, and reach the newer host before that leader commits anything.
+func TestNewerReplicaWinsAfterOutdatedElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newHistorySim(t, 1, 3, 3)
+		s.putKeys(1, 5)
+		s.restartOnly()
+		restore1, restore2 := s.drives[1].Snapshot(), s.drives[2].Snapshot()
+		s.restartOnly(0, 1, 2)
+		s.putKeys(1, 30)
+		s.waitEqual(1)
+		s.restartOnly()
+		restore1()
+		restore2()
+		for _, i := range []int{1, 2} {
+			s.restartOnly(i)
+			r := s.host(i).Status(t.Context()).Groups[1].Replicas[0]
+			term := history.NextTerm(r.LastTerm, 10, 1)
+			s.host(i).Deliver([]replica.Message{{Group: 1, To: r.Drive, Raft: &pb.Message{
+				Type: pb.MsgApp.Enum(), From: new(r.RaftID%3 + 1), To: new(r.RaftID), Term: new(term), LogTerm: new(r.LastTerm), Index: new(r.Last),
+				Entries: []*pb.Entry{{Term: new(term), Index: new(r.Last + 1)}},
+			}}})
+			time.Sleep(time.Second)
+		}
+		s.restartOnly(0, 1)
+		s.checkKeys(30)
+		s.start(2)
+		s.expectQuarantined()
+		s.waitEqual(1)
 	})
 }

@@ -9,6 +9,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/telemetry"
+	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/meta/raftstate"
 )
@@ -37,6 +38,7 @@ type Host struct {
 	changed  chan struct{}              // closed and replaced on every leader change
 	// drives lists all drives in the order they were added, including those that failed to open.
 	drives []id.Drive
+	lapsed map[id.Drive]history.Recovery // see raftgroup.Status.Lapsed
 }
 
 // groupState holds the per-group state that requests read without going through a loop.
@@ -67,7 +69,7 @@ func Open(ctx context.Context, cfg Config) (*Host, error) {
 	}
 	h := &Host{
 		cfg: cfg, groups: make([]groupState, cfg.Groups+1), prescan: prescanner{queue: make(chan deletion, maxQueuedPrescans)},
-		changed: make(chan struct{}), changing: map[id.Drive]chan struct{}{},
+		changed: make(chan struct{}), changing: map[id.Drive]chan struct{}{}, lapsed: map[id.Drive]history.Recovery{},
 	}
 	for i := range h.groups {
 		h.groups[i].moving = make(chan struct{}, 1)

@@ -23,11 +23,10 @@ func (l *loop) uses() (all []history.Use) {
 
 // findLapsed returns those of the opened drives that must not start because of ErrLapsedRecovery.
 func (h *Host) findLapsed(opened ...*openedDrive) (lapsed []*openedDrive) {
-	hasReplica := func(o *openedDrive, is func(*replica) bool) bool {
-		return slices.ContainsFunc(slices.Collect(maps.Values(o.l.replicas)), is)
+	hasRecovery := func(o *openedDrive) bool {
+		return slices.ContainsFunc(slices.Collect(maps.Values(o.l.replicas)), func(r *replica) bool { return len(r.history.Recoveries) > 0 })
 	}
-	isRecovered := func(r *replica) bool { return len(r.history.Recoveries) > 0 }
-	if h.cfg.Transport != nil || !slices.ContainsFunc(opened, func(o *openedDrive) bool { return hasReplica(o, isRecovered) }) {
+	if h.cfg.Transport != nil || !slices.ContainsFunc(opened, hasRecovery) {
 		return nil
 	}
 	var all []history.Use
@@ -38,9 +37,14 @@ func (h *Host) findLapsed(opened ...*openedDrive) (lapsed []*openedDrive) {
 	for _, o := range opened {
 		all = append(all, o.l.uses()...)
 	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
 	for _, o := range opened {
-		if hasReplica(o, func(r *replica) bool { return history.HasLapsed(&r.history, all) }) {
-			lapsed = append(lapsed, o)
+		for _, r := range o.l.replicas {
+			if history.HasLapsed(&r.history, all) {
+				lapsed, h.lapsed[o.l.drive.ID] = append(lapsed, o), r.history.LastRecovery()
+				break
+			}
 		}
 	}
 	return lapsed

@@ -85,10 +85,10 @@ func (l *loop) announceMembership(r *replica) {
 	for raftID, drive := range r.pendingRemovals {
 		if history.IsRandomTerm(r.hard.Term) {
 			l.sendClaim(r.group, drive, ClaimReport)
-			// The other survivors of a recovery hold the only other copies until the group has grown.
-			if len(r.config.Conf.Voters)+len(r.config.Standbys) == 1 && slices.Contains(r.history.LastRecovery().Survivors, drive) {
-				continue
-			}
+		}
+		// The other survivors of a recovery hold the only other copies until the group has grown.
+		if len(r.config.Conf.Voters)+len(r.config.Standbys) == 1 && (slices.Contains(r.history.LastRecovery().Survivors, drive) || slices.Contains(r.oldSurvivors, drive)) {
+			continue
 		}
 		l.send(Message{Group: r.group, From: l.drive.ID, To: drive, Gone: raftID, Generation: history.Generation(r.hard.Term)})
 	}

@@ -47,6 +47,7 @@ func (l *loop) onRaftMessage(r *replica, m *Message) {
 		if r.stateLost && !r.refilling {
 			l.requestStateFromCandidate(r, m)
 		}
+		m.Raft = r.discountOutdatedTerms(m)
 	case pb.MsgSnap:
 		l.stepSnapshot(r, m)
 		return

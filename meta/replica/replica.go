@@ -73,6 +73,7 @@ type replica struct {
 	// lostMembers holds the members for which this replica voted in an old release; see
 	// finishOldRecovery.
 	lostMembers     map[uint64]bool
+	oldSurvivors    []id.Drive                 // the other members before finishOldRecovery
 	pendingRemovals map[uint64]id.Drive        // removed members to notify once that is safe
 	removalReplies  map[id.Drive]chan<- string // follower only: reply channel of the latest removal check for each drive
 	termStart       uint64                     // leader only: first index of the term, reset to 0 once it is applied

@@ -132,6 +132,7 @@ func (l *loop) restore(ctx context.Context, request *RestoreRequest) error {
 		l.scheduleSweep(staged.rangeID)
 		return err
 	}
+	watchdog.Stop()
 	return l.await(ctx, func(done func(error)) {
 		old, raftID := l.replicas[s.Group], config.Conf.Voters[0]
 		changed := l.halted[s.Group].busy || raftID <= l.tombstones[s.Group].RaftID ||

@@ -7,11 +7,9 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
-	"google.golang.org/protobuf/proto"
 
 	"holdfast/internal/id"
 	"holdfast/meta/raftstate"
-	"holdfast/proto/metapb"
 )
 
 // Standbys. A standby is a permanent learner. It keeps a copy of its group on a slow disk, from
@@ -26,8 +24,6 @@ const (
 	standbyWriteTicks = 10
 	// unknownLag is the result of Host.StandbyLag while no standby has confirmed its position.
 	unknownLag = 24 * time.Hour
-	// maxLastChangeScan is the maximum number of entries that lastChangeTime scans for a command.
-	maxLastChangeScan = 64
 )
 
 // canDelayWrite reports whether r may wait for the next write interval before it writes entries.
@@ -134,29 +130,3 @@ func (h *Host) StandbyLag(group uint32) time.Duration {
 // isFallback reports whether d is a data drive in a cluster that has metadata drives. Voters on
 // such a drive avoid leadership and are the last choice for a quorum.
 func (l *loop) isFallback(d id.Drive) bool { return l.cfg.IsFallback != nil && l.cfg.IsFallback(d) }
-
-// lastChangeTime returns the timestamp of the last command in r's log, or lastAppliedTime if none of
-// the most recent entries is a command.
-func (r *replica) lastChangeTime() time.Time {
-	last := r.st.Last()
-	for index := last; index > r.st.Base.Index && last-index < maxLastChangeScan; index-- {
-		entries, err := r.st.Entries(index, index+1, maxMessageBytes)
-		if err != nil {
-			break
-		}
-		var cmd metapb.Command
-		if e := entries[0]; e.GetType() == pb.EntryNormal && proto.Unmarshal(e.GetData(), &cmd) == nil && cmd.NowMs > 0 {
-			return time.UnixMilli(cmd.NowMs).UTC()
-		}
-	}
-	return r.lastAppliedTime()
-}
-
-// lastAppliedTime returns the timestamp of the last command that r has applied, or the zero time if it
-// is unknown.
-func (r *replica) lastAppliedTime() time.Time {
-	if ms := r.lastChange.Load(); ms > 0 {
-		return time.UnixMilli(ms).UTC()
-	}
-	return time.Time{}
-}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,7 @@ func (h *Host) Status(ctx context.Context) raftgroup.Status {
 	}
 	h.mu.Lock()
 	drives := slices.Clone(h.drives)
+	s.Lapsed = maps.Clone(h.lapsed)
 	h.mu.Unlock()
 	s.Drives = make([]raftgroup.DriveStatus, len(drives))
 	found := make([][]raftgroup.GroupStatus, len(drives))

@@ -38,6 +38,7 @@ func (l *loop) dropDuringVoteDelay(m *Message) bool {
 		l.send(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})
 		return true
 	case pb.MsgVote, pb.MsgPreVote:
+		l.sendClaim(m.Group, m.From, ClaimReport) // the candidate may be from an older snapshot
 		return true
 	}
 	return false

@@ -39,12 +39,11 @@ func (r *Router) checkIsolatedReplicas() {
 	}
 }
 
-// publishRemoteTerms passes the terms of the cached leaders to the Host. It omits removed nodes,
-// because their leaders must not supersede a group that has continued without them.
+// publishRemoteTerms passes the terms of the cached leaders to the Host.
 func (r *Router) publishRemoteTerms() {
 	for g := range r.routes {
 		var term uint64
-		if l := r.routes[g].leader.Load(); l != nil && !r.isRemoved(l.address) {
+		if l := r.routes[g].leader.Load(); l != nil {
 			term = l.term
 		}
 		r.host.SetRemoteTerm(uint32(g), term)

@@ -152,9 +152,10 @@ func (h *termHost) SetRemoteTerm(group uint32, term uint64) {
 	}
 }
 
-func TestRemovedNodeDoesNotSupersedeLocalLeader(t *testing.T) {
+// Otherwise a removed node and the rest of the cluster could each lead a history of their own.
+func TestLeaderOnAnyNodeSupersedesLowerTerm(t *testing.T) {
 	const term = 1 << 20
-	for removed, want := range map[bool]uint64{false: term, true: 0} {
+	for removed, want := range map[bool]uint64{false: term, true: term} {
 		synctest.Test(t, func(t *testing.T) {
 			host, nodes := &termHost{}, []Node{{Address: "a", Alive: true, Removed: removed}}
 			r, err := NewRouter(Config{Dialer: nopDialer{}, Peers: driveAddressPeers{nodes: nodes}}, host)
