@@ -227,7 +227,7 @@ func (o *Operator) AddDrive(ctx context.Context, node, path string) (Change, err
 	if p.isUnprotected() {
 		c = p.newDriveChange(view, true, StateActive, "is added; it stays empty until you raise scheme 1+0 with `holdfast admin scheme set`")
 	}
-	c.Warnings = []string{"add " + path + " to the node's --data, or the drive will be missing after the next restart"}
+	c.Warnings = []string{"add " + path + " to the node's --data if it is not listed there, or the drive will be missing after the next restart"}
 	return c, nil
 }
 
