@@ -72,7 +72,11 @@ func TestDamagedDatabasesAreSetAsideOnlyWithProof(t *testing.T) {
 	for n := range 3 {
 		os.Rename(manifest(n), manifest(n)+".hidden")
 	}
-	f.CheckStartFails(t, "last copy")
+	p := f.StartAsync(t) // waits for the revive command
+	servertest.Eventually(t, "all drives keep their databases", func() bool { return strings.Count(f.Log.String(), "last copy") >= 3 })
+	if err := p.Stop(); err != nil {
+		t.Fatal(err)
+	}
 	checkSetAside(t, f, 0)
 
 	// One verified database is enough, although it is no quorum.

@@ -130,15 +130,13 @@ func (s *storage) checkOpenErrors(plan drivePlan, errs []error) error {
 			s.latePaths = append(s.latePaths, dirs[i])
 		}
 	}
-	switch err := errors.Join(errs...); {
-	case len(s.drives) > 0 || err == nil || s.setup != nil && len(s.emptyDirs) > 0:
-		return nil
-	case !errors.Is(err, drive.ErrIndispensable):
+	// Damaged drives wait for the revive command, or for the other nodes to permit a rebuild.
+	err := errors.Join(errs...)
+	canWait := errors.Is(err, drive.ErrIndispensable) || s.setup != nil && len(s.emptyDirs) > 0
+	if len(s.drives) == 0 && err != nil && !canWait {
 		return fmt.Errorf("cannot open any drive: %w", err)
-	case s.setup == nil:
-		return fmt.Errorf("cannot open any drive: %w. %s", err, adviceLastCopy)
 	}
-	return nil // the other nodes may provide the proof that permits a rebuild
+	return nil
 }
 
 // isRetryable reports whether err is a temporary shortage of space, memory or file descriptors.

@@ -29,7 +29,7 @@ func (s *server) newOperator(accessStore *access.Store) (*operations.Operator, e
 	if n == nil {
 		cfg.Node, cfg.LevelActive = standaloneNodeID(c.storage.cluster), s.newRollbackGuard(c.storage)
 	} else {
-		cfg.Node, cfg.Groups, cfg.IsStalled = n.self.ID, n.router, n.pool.IsStalled
+		cfg.Node, cfg.Groups, cfg.IsStalled, cfg.EraseKept = n.self.ID, n.router, n.pool.IsStalled, n.router.EraseKept
 		cfg.Dial = func(address string) grpc.ClientConnInterface { return n.pool.Conn(address) }
 	}
 	o, err := operations.New(cfg)

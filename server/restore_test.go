@@ -92,19 +92,22 @@ func (w *restoreFixture) putObjects(t *testing.T, size int) {
 	}
 }
 
+// fetchReport reports whether the first node has returned its loss report.
+func (w *restoreFixture) fetchReport(t *testing.T, report *revive.LossReport) bool {
+	live, err := w.first.HTTP.Get("https://" + w.first.Address + "/-/live")
+	if err != nil {
+		return false
+	}
+	live.Body.Close()
+	*report = revive.LossReport{}
+	status, text := w.first.SendRequest(t, servertest.Root, "s3", "GET", admin.Prefix+"metadata", "")
+	return status == http.StatusOK && json.Unmarshal([]byte(text), report) == nil
+}
+
 // reviveAndCheck confirms the expected plan, and checks that objects, writes and redundancy return.
 func (w *restoreFixture) reviveAndCheck(t *testing.T, source replica.SourceKind, rollback bool) {
 	var report revive.LossReport
-	fetch := func() bool {
-		live, err := w.first.HTTP.Get("https://" + w.first.Address + "/-/live")
-		if err != nil {
-			return false
-		}
-		live.Body.Close()
-		report = revive.LossReport{}
-		status, text := w.first.SendRequest(t, servertest.Root, "s3", "GET", admin.Prefix+"metadata", "")
-		return status == http.StatusOK && json.Unmarshal([]byte(text), &report) == nil
-	}
+	fetch := func() bool { return w.fetchReport(t, &report) }
 	servertest.Eventually(t, "all drives are searched", func() bool { return fetch() && report.Drives == len(w.drives) && len(report.Unsearched) == 0 })
 	if len(report.Lost) < report.Groups-1 { // the log may still hold all of the idle system group
 		t.Fatalf("only %d groups are lost", len(report.Lost))
@@ -181,7 +184,14 @@ func TestReviveFromSetAsideDatabases(t *testing.T) {
 	})
 	w.waitReady(t)
 	w.putObjects(t, 100) // only the Raft logs have these
-	w.restart(t, func(drive string) { os.RemoveAll(filepath.Join(drive, "badger")) })
+	w.restart(t, func(drive string) { os.Remove(filepath.Join(drive, "badger", "MANIFEST")) })
+	var report revive.LossReport
+	servertest.Eventually(t, "all drives report their damage", func() bool { return w.fetchReport(t, &report) && len(report.Damaged) == len(w.drives) })
+	if aside, _ := filepath.Glob(filepath.Join(w.drives[0], "badger.damaged*")); len(aside) != 1 {
+		t.Fatalf("set aside before the confirmation: %v", aside)
+	}
+	callAdminJSON(t, w.first, "POST", "metadata/revive?code="+report.SetAsideCode, &report)
+	servertest.Eventually(t, "the drives are open", func() bool { return w.fetchReport(t, &report) && !report.Restoring })
 	w.reviveAndCheck(t, replica.SetAsideDatabase, false)
 }
 

@@ -47,8 +47,6 @@ const (
 	adviceLapsed = "Save any objects that you need from it with `holdfast rescue`, and erase it. To continue from this drive instead, start the server without the other drives"
 	// adviceKept is the advice for a drive whose damaged metadata could not be set aside.
 	adviceKept = "Do not erase the drive. It is rebuilt automatically once its groups are healthy on other drives; if they cannot be, run `holdfast admin revive`"
-	// adviceLastCopy replaces adviceKept if the server cannot open any drive.
-	adviceLastCopy = "Copy the objects with `holdfast rescue` first. To continue on these drives, append \".damaged\" to the name of each damaged directory, start the server and run `holdfast admin revive`"
 )
 
 // retryAdvice returns the advice to show for a drive that could not be opened because of err.
@@ -102,13 +100,30 @@ func (u *unopenedDrives) list() []operations.UnopenedDrive {
 }
 
 // damagedDrives implements replica.Config.DamagedDrives.
-func (s *storage) damagedDrives() (found []string) {
+func (s *storage) damagedDrives() (found []replica.DriveSources) {
 	s.unopened.mu.Lock()
-	defer s.unopened.mu.Unlock()
-	for _, err := range s.unopened.damage {
-		found = append(found, strings.TrimPrefix(s.cfg.Network.Name+": "+err.Error(), ": "))
+	offline := maps.Clone(s.unopened.damage)
+	s.unopened.mu.Unlock()
+	add := func(path, text string, online bool) {
+		name := s.cfg.Network.Name
+		found = append(found, replica.DriveSources{Damaged: strings.TrimPrefix(name+": "+text, ": "), Location: name + ":" + path, Online: online})
+	}
+	for path, err := range offline {
+		add(path, err.Error(), false)
+	}
+	for _, d := range s.corruptDrives() {
+		if path := filepath.Clean(d.Path); offline[path] == nil {
+			add(path, path+" is waiting for its repair: "+d.Reason, true)
+		}
 	}
 	return found
+}
+
+// setAside implements replica.Config.SetAside.
+func (s *storage) setAside(location string) {
+	if slices.ContainsFunc(s.damagedDrives(), func(d replica.DriveSources) bool { return d.Location == location }) {
+		s.opener.ApproveSetAside(strings.TrimPrefix(location, s.cfg.Network.Name+":"))
+	}
 }
 
 // progressLogInterval is the time between log messages about a drive that is rebuilding its index.

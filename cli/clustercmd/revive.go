@@ -25,8 +25,12 @@ import (
 // metadata groups that have no leader.
 var errLeaderlessGroups = errors.New("some metadata groups have no leader")
 
-// restorePollInterval is how often the command checks whether a restore has finished.
-const restorePollInterval = 2 * time.Second
+const (
+	// restorePollInterval is how often the command checks whether a recovery has finished.
+	restorePollInterval = 2 * time.Second
+	// maxFailedPolls is the number of consecutive failed checks after which the command stops waiting.
+	maxFailedPolls = 5
+)
 
 func newReviveCmd(cli *session.CLI) *cobra.Command {
 	cmd := &cobra.Command{
@@ -41,33 +45,29 @@ changes. If you can bring those drives back online, do that instead, and no data
 
 With --confirm and the code from that output, each group recovers from its most recent surviving
 replica. If all metadata drives are lost, that is a standby on a data drive. Recent changes that
-were stored only on the missing drives are lost. Erase or destroy the missing drives, and never
-reconnect them to the cluster.
+were stored only on the missing drives are lost. If such a drive returns, its metadata is
+quarantined. All surviving nodes must run release 0.6.0 or later.
 
 If no replica of a group is intact, the command finds the most recent stored copy: a badger.damaged
-directory, a database whose Raft log was lost, or a metadata backup. It shows the age of the copy,
-and whether later changes will be lost.
+directory, a database whose Raft log was lost, a metadata backup, or a quarantined replica. It shows
+the age of the copy, and whether later changes will be lost. If drives are offline with damaged
+metadata, it first offers to set the damaged directories aside.
+
+After a recovery that can lose changes, lifecycle rules and the deletion of orphan shards are paused
+until you run "holdfast admin metadata acknowledge".
 
 Exit status: 0 if all groups are available; 1 otherwise.`,
 		Example: `  holdfast admin revive                          # show the missing drives and a confirmation code
   holdfast admin revive --confirm 5a1f0c…-3b…    # recover without those drives`,
 	}
-	code := cmd.Flags().String("confirm", "", "mark the missing drives as lost; pass the `code` shown by a run without this flag")
+	code := cmd.Flags().String("confirm", "", "carry out the recovery; pass the `code` shown by a run without this flag")
 	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
 		var l *revive.LossReport
 		var err error
 		if *code == "" {
 			l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
 		} else {
-			if !s.JSON {
-				fmt.Fprintln(s.Out, "Recovering the metadata groups. This takes up to a minute, or longer if stored copies must be read.")
-			}
-			l, err = admin.Revive.Call(ctx, s.Client, admin.Confirmation{Code: *code})
-			for err == nil && l.Restoring {
-				if err = wait.Sleep(ctx, restorePollInterval); err == nil {
-					l, err = admin.FindLosses.Call(ctx, s.Client, admin.None{})
-				}
-			}
+			l, err = confirmRevival(ctx, s, *code)
 		}
 		if err != nil {
 			return err
@@ -80,6 +80,29 @@ Exit status: 0 if all groups are available; 1 otherwise.`,
 	})
 }
 
+// confirmRevival starts a recovery, and shows its progress until it has ended.
+func confirmRevival(ctx context.Context, s *session.Session, code string) (*revive.LossReport, error) {
+	line := s.NewProgressLine()
+	defer line.Finish()
+	stop := line.ShowElapsed("Recovering the metadata groups")
+	report, err := admin.Revive.Call(ctx, s.Client, admin.Confirmation{Code: code})
+	if stop(); err != nil {
+		return nil, err
+	}
+	for failures := 0; report.Restoring; {
+		line.Show(fmt.Sprintf("Recovering: %s online, %d of %d metadata groups have a leader", display.Plural(report.Drives, "drive"), report.Groups-report.Leaderless, report.Groups))
+		if err := wait.Sleep(ctx, restorePollInterval); err != nil {
+			return nil, err
+		}
+		if next, err := admin.FindLosses.Call(ctx, s.Client, admin.None{}); err == nil {
+			report, failures = next, 0
+		} else if failures++; failures == maxFailedPolls {
+			return nil, fmt.Errorf("cannot check the progress of the recovery; run the command again without --confirm: %w", err)
+		}
+	}
+	return report, nil
+}
+
 func printReviveStatus(w *display.Screen, report *revive.LossReport, revived bool) {
 	if report.RestoreError != "" {
 		fmt.Fprintf(w, "The last recovery did not finish: %s\n\n", report.RestoreError)
@@ -90,14 +113,33 @@ func printReviveStatus(w *display.Screen, report *revive.LossReport, revived boo
 	case len(report.Lost) == 0 && report.Leaderless > 0:
 		fmt.Fprintf(w, "%d of %d metadata groups currently have no leader, but have enough replicas to elect one. Wait a minute and check again.\n", report.Leaderless, report.Groups)
 	case len(report.Lost) == 0 && revived:
-		fmt.Fprintln(w, "All metadata groups have a leader, and the rebuild has started. Check \"holdfast admin status\", add drives if too few remain, and remove the lost nodes and drives.")
+		fmt.Fprintln(w, "All metadata groups have a leader, and the rebuild has started. \"holdfast admin status\" shows the\nremaining steps; see \"After a recovery\" in docs/recover/lost-drives.md.")
+	case len(report.Lost) == 0 && len(report.Corrupt) > 0:
+		fmt.Fprintf(w, "All %d metadata groups have a leader.\n", report.Groups)
 	case len(report.Lost) == 0:
-		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do, unless \"holdfast admin status\" keeps\nreporting corrupt metadata. In that case, see \"Damaged metadata\" in docs/recover/lost-drives.md.\n", report.Groups)
+		fmt.Fprintf(w, "All %d metadata groups have a leader. There is nothing to do.\n", report.Groups)
 	case len(report.Damaged) > 0 && (report.Code == "" || !slices.ContainsFunc(report.Lost, func(g revive.LostGroup) bool { return g.Restore != nil })):
 		printDamagedDrives(w, report)
 	default:
 		printLostGroups(w, report)
 	}
+	if len(report.Corrupt) > 0 && len(report.Damaged) == 0 && !report.Restoring {
+		printCorruptDrives(w, report)
+	}
+}
+
+func printCorruptDrives(w io.Writer, report *revive.LossReport) {
+	fmt.Fprint(w, "\nThese drives are online, but have damaged metadata:\n\n")
+	for _, text := range report.Corrupt {
+		fmt.Fprintf(w, "  %s\n", text)
+	}
+	fmt.Fprintf(w, `
+They are repaired automatically if healthy copies exist. Otherwise you can set the damaged directories
+aside, and recover from stored copies. THE GROUPS ARE UNAVAILABLE UNTIL THEN, and a damaged group needs
+a metadata backup, so first copy the objects that are still readable. To continue, run:
+
+  holdfast admin revive --confirm %s
+`, plaintext.ShellWord(report.SetAsideCode, "CODE"))
 }
 
 func printDamagedDrives(w io.Writer, report *revive.LossReport) {
@@ -105,11 +147,17 @@ func printDamagedDrives(w io.Writer, report *revive.LossReport) {
 	for _, text := range report.Damaged {
 		fmt.Fprintf(w, "  %s\n", text)
 	}
-	fmt.Fprint(w, `
-A recovery without them would lose the changes that they still hold. Stop their nodes, append
-".damaged" to the name of each damaged directory, start the nodes and run this command again. See
-"Damaged metadata" in docs/recover/lost-drives.md. To give up on a drive instead, unmount it and restart its node.
-`)
+	fmt.Fprintln(w, "\nA recovery without them would lose the changes that they still hold. To abandon a drive anyway,\nunmount it and restart its node.")
+	if report.SetAsideCode == "" {
+		fmt.Fprintln(w, "Otherwise, upgrade the nodes to release 0.6.0 or later, and run this command again.")
+		return
+	}
+	fmt.Fprintf(w, `
+The next step appends ".damaged" to the name of each damaged directory, reopens the drives, and shows
+what can be recovered. It deletes nothing. Fix any hardware problem first, and then run:
+
+  holdfast admin revive --confirm %s
+`, plaintext.ShellWord(report.SetAsideCode, "CODE"))
 }
 
 func printLostGroups(w *display.Screen, report *revive.LossReport) {
@@ -136,14 +184,12 @@ func printLostGroups(w *display.Screen, report *revive.LossReport) {
 			}
 		}
 		if !g.From.IsZero() {
-			can = "yes"
+			can = "yes, from a replica" + formatAge(g.LastChange, time.Now())
 			recoverable++
 		}
 		if g.FromStandby {
-			can = "yes, from a standby"
-			if standbys++; !g.LastChange.IsZero() {
-				can += " with the changes until " + g.LastChange.UTC().Format(time.DateTime) + " UTC"
-			}
+			can = "yes, from a standby" + formatAge(g.LastChange, time.Now())
+			standbys++
 		}
 		t.AddRow(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
 	}
@@ -152,16 +198,14 @@ func printLostGroups(w *display.Screen, report *revive.LossReport) {
 	if rollbacks > 0 {
 		fmt.Fprint(w, `
 A rollback loses all changes made after the copy was written, EVEN IF THEY WERE ACKNOWLEDGED. Deleted
-objects are listed again. A rollback of group 0 also reverts buckets, users, keys and policies. It deletes
-what remains of the newer metadata, so first copy the "badger" and "raft" directories of all drives
-if you may need "holdfast rescue". Then follow "After a rollback" in docs/recover/lost-drives.md.
+objects are listed again. A rollback of group 0 also reverts buckets, users, keys and policies. The
+replicas that it replaces are kept for "holdfast rescue".
 `)
 	}
 	if standbys > 0 {
 		fmt.Fprint(w, `
 A standby is a copy on a data drive that normally lags by a few seconds. Recovering from a standby
-loses the writes and deletions that it had not received, EVEN IF THEY WERE ACKNOWLEDGED. Afterward,
-run "holdfast admin scrub start" to find restored objects whose data was already deleted.
+loses the writes and deletions that it had not received, EVEN IF THEY WERE ACKNOWLEDGED.
 `)
 	}
 	switch {
@@ -178,9 +222,8 @@ If you can bring the missing drives back online, do that, and no data will be lo
 offline because its metadata is damaged, first see "Damaged metadata" in docs/recover/lost-drives.md.
 
 If they are permanently lost, the groups can recover without them. Recent changes that were stored
-only on those drives will be lost, and you must never reconnect the drives. First make sure that all
-surviving nodes are running, because the drives of stopped nodes are also listed as missing. Then
-run:
+only on those drives will be lost. First make sure that all surviving nodes are running, because the
+drives of stopped nodes are also listed as missing, and that the other nodes are powered off. Then run:
 `)
 	}
 	fmt.Fprintf(w, "\n  holdfast admin revive --confirm %s\n", plaintext.ShellWord(report.Code, "CODE"))
@@ -193,15 +236,23 @@ func describeRestore(plan *revive.Restore, now time.Time) string {
 	case replica.Backup:
 		name = "a backup"
 	case replica.StoppedReplica:
-		name = "the last flush of drive " + s.Drive.String() + " (age unknown)"
+		name = "the last flush of drive " + s.Drive.String()
+	case replica.KeptReplica:
+		name = "the kept replica on drive " + s.Drive.String()
 	}
-	if !s.Time.IsZero() {
-		name += fmt.Sprintf(" (%s UTC, %s old)", s.Time.UTC().Format(time.DateTime), max(0, now.Sub(s.Time)).Round(time.Second))
-	}
+	name += formatAge(s.Time, now)
 	if plan.Rollback {
 		return "yes, by a rollback to " + name
 	}
 	return "yes, from " + name + " and the Raft log"
+}
+
+// formatAge returns the time and age of a source in parentheses, with a leading space.
+func formatAge(written, now time.Time) string {
+	if written.IsZero() {
+		return " (age unknown)"
+	}
+	return fmt.Sprintf(" (%s UTC, %s old)", written.UTC().Format(time.DateTime), max(0, now.Sub(written)).Round(time.Second))
 }
 
 func printSourceProblems(w io.Writer, report *revive.LossReport) {

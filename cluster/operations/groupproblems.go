@@ -24,6 +24,8 @@ func (cs *clusterState) groupProblems(g *raftgroup.GroupStatus) (problems []stri
 		}
 		switch {
 		case !m.Voter: // a standby, or a learner that is being added; the group does not depend on it
+		case m.Lost && cs.isQuarantined(m.Drive, g.Group):
+			addProblem("the replica on %s is quarantined, and must be erased or replaced on another drive", where)
 		case m.Lost:
 			addProblem("the replica on %s is lost and is being rebuilt", where)
 		case !m.Active:

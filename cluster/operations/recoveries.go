@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/internal/health"
+	"holdfast/internal/id"
 	"holdfast/meta"
 	"holdfast/meta/raftgroup"
 )
@@ -63,6 +64,13 @@ func describeRecoveries(all cluster.Recoveries) string {
 		}
 	}
 	return strings.Join(texts, "; ")
+}
+
+// isQuarantined reports whether a drive has a quarantined replica of a group.
+func (cs *clusterState) isQuarantined(drive id.Drive, group uint32) bool {
+	return slices.ContainsFunc(cs.replicaDrives, func(d raftgroup.DriveStatus) bool {
+		return d.Drive == drive && slices.ContainsFunc(d.Kept, func(k raftgroup.KeptReplica) bool { return k.Quarantined && k.Group == group })
+	})
 }
 
 // keptCode returns the code that confirms the erasure of a drive's kept replicas.

@@ -15,8 +15,9 @@ import (
 // Opener repairs the drives of this node by reopening them. The zero value is ready to record
 // suspect drives, but does not process them until Start is called. It is safe for concurrent use.
 type Opener struct {
-	cfg      Config
-	repaired atomic.Int64
+	cfg       Config
+	repaired  atomic.Int64
+	approvals sync.Map // path to time; see ApproveSetAside
 
 	ctx        context.Context // nil until Start
 	cancel     context.CancelFunc

@@ -25,7 +25,11 @@ const (
 // CheckDispensable decides whether a drive may set aside a damaged database or Raft log. It
 // implements drive.Config.CheckDispensable, and requires proof for every group (see
 // raftgroup.Status.CheckDispensable). Before Start, the only possible proof is a complete Raft log.
+// ApproveSetAside replaces the proof.
 func (o *Opener) CheckDispensable(ctx context.Context, damage drive.Damage) error {
+	if o.isApproved(damage.Path) {
+		return nil
+	}
 	var coverage raftgroup.LogCoverage
 	if damage.ReplayLog != nil {
 		coverage, _ = raftlog.ReadLogCoverage(damage.ReplayLog) // an unreadable log covers nothing

@@ -55,7 +55,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 		}
 		if backoff := wait.Backoff(repeats, minBackoff, maxBackoff); backoff > 0 {
 			o.cfg.Logger.Warn("drive failed again shortly after reopening; backing off", "drive", t.drive, "for", backoff.Round(time.Millisecond).String())
-			if err := wait.Sleep(ctx, backoff); err != nil {
+			if err := o.backOff(ctx, old.Status().Path, backoff); err != nil {
 				return err
 			}
 		}
@@ -82,7 +82,7 @@ func (o *Opener) restore(ctx context.Context, t *recoveryTask) error {
 			}
 			warned = time.Now()
 		}
-		if err := wait.Sleep(ctx, pause); err != nil {
+		if err := o.backOff(ctx, old.Status().Path, pause); err != nil {
 			return err
 		}
 	}
@@ -114,7 +114,7 @@ func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Driv
 		if err := checkUsable(ctx, old); err != nil {
 			return poll, err
 		}
-	} else {
+	} else if !o.isApproved(old.Status().Path) {
 		if reason := o.checkSafeToClose(ctx, t); reason != nil {
 			return poll, reason
 		}
@@ -225,7 +225,9 @@ func (o *Opener) reopen(ctx context.Context, old *drive.Drive, suspect error) er
 		o.cfg.Serve(old) // the failed drive rejects all requests with this error
 		return err
 	}
-	o.cfg.Serve(fresh)
+	if o.cfg.Serve(fresh); fresh.KeptDamage() == nil {
+		o.endApproval(old.Status().Path)
+	}
 	switch log = log.With("took", time.Since(begin).Round(time.Millisecond).String()); {
 	case fresh.KeptDamage() != nil:
 		log.Warn("a drive is online again with damaged metadata", "error", fresh.KeptDamage())

@@ -24,6 +24,7 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(ctx context.Contex
 			limit := maxStartupBackoff
 			switch {
 			case err == nil:
+				o.endApproval(cfg.Path)
 				o.cfg.Logger.Info("a drive that was missing at startup is now in service", "drive", d.ID(), "path", cfg.Path)
 				return
 			case o.ctx.Err() != nil:
@@ -35,7 +36,7 @@ func (o *Opener) OpenInBackground(cfg drive.Config, open func(ctx context.Contex
 			case drive.SuggestsDamage(err):
 				suspect, limit = err, maxBackoff
 			}
-			_ = wait.Sleep(o.ctx, wait.Backoff(failures, minBackoff, limit)) // the loop checks the context
+			_ = o.backOff(o.ctx, cfg.Path, wait.Backoff(failures, minBackoff, limit)) // the loop checks the context
 		}
 	})
 }

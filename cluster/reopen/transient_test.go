@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holdfast/internal/vfs"
+	"holdfast/node/drive"
 )
 
 func TestOfflineDriveIsReopenedOnceDiskWorks(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 // Sources provides access to the stored copies of the groups on all nodes.
 type Sources interface {
 	Sources(ctx context.Context) []replica.DriveSources
+	SetAside(ctx context.Context, location string)
 }
 
 const (
@@ -61,8 +62,18 @@ func (r *Reviver) Close() {
 	}
 }
 
-// startRestore recovers the confirmed groups in the background, and waits up to maxRestoreWait.
+// startRestore recovers the confirmed groups in the background.
 func (r *Reviver) startRestore(ctx context.Context, confirmed *LossReport) (*LossReport, error) {
+	return r.startJob(ctx, func(ctx context.Context) error { return r.restoreGroups(ctx, confirmed) })
+}
+
+// startJob calls run in the background, and waits up to maxRestoreWait. It leaves half of the time until
+// the deadline of ctx for the report.
+func (r *Reviver) startJob(ctx context.Context, run func(context.Context) error) (*LossReport, error) {
+	maxWait := maxRestoreWait
+	if deadline, ok := ctx.Deadline(); ok {
+		maxWait = min(maxWait, time.Until(deadline)/2)
+	}
 	background, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	job, previous := &restoreJob{cancel: cancel, done: make(chan struct{})}, r.job.Load()
 	if running, _ := previous.state(); running || !r.job.CompareAndSwap(previous, job) {
@@ -72,13 +83,13 @@ func (r *Reviver) startRestore(ctx context.Context, confirmed *LossReport) (*Los
 	go func() {
 		defer close(job.done)
 		defer cancel()
-		if job.err = r.restoreGroups(background, confirmed); job.err != nil {
+		if job.err = run(background); job.err != nil {
 			r.cfg.Logger.Error("cannot restore the metadata", "error", job.err)
 		}
 	}()
 	select {
 	case <-job.done:
-	case <-time.After(maxRestoreWait):
+	case <-time.After(maxWait):
 	case <-ctx.Done():
 	}
 	return r.FindLosses(ctx)

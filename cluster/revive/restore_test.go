@@ -150,3 +150,5 @@ func TestRecoveryDoesNotGiveUpOnDamagedDrive(t *testing.T) {
 		})
 	}
 }
+
+func (f *fakeSources) SetAside(context.Context, string) {}

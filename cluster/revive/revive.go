@@ -74,6 +74,11 @@ type LossReport struct {
 	Code string `json:"code,omitempty"`
 	// Damaged describes the drives that are connected, but offline because of damaged metadata.
 	Damaged []string `json:"damaged_drives,omitempty"`
+	// Corrupt describes the drives that are online, and whose damaged metadata is waiting for its repair.
+	Corrupt []string `json:"corrupt_drives,omitempty"`
+	// SetAsideCode confirms that the drives in Damaged, or else those in Corrupt, rename their damaged
+	// directories. The next report then includes the intact parts of these drives.
+	SetAsideCode string `json:"set_aside_code,omitempty"`
 	// Unusable lists the stored copies that are damaged or incomplete. Unsearched lists the online
 	// drives whose stored copies are not known yet.
 	Unusable   []replica.Source `json:"unusable_sources,omitempty"`
@@ -83,9 +88,10 @@ type LossReport struct {
 	Restoring    bool   `json:"restoring,omitempty"`
 	RestoreError string `json:"restore_error,omitempty"`
 
-	status  raftgroup.Status
-	online  []id.Drive
-	sources []replica.Source
+	status   raftgroup.Status
+	setAside []string // the locations that SetAsideCode covers
+	online   []id.Drive
+	sources  []replica.Source
 }
 
 // lostGroup returns the entry of a group in l.Lost, or nil if the group is not lost.
@@ -142,7 +148,7 @@ const (
 func (r *Reviver) FindLosses(ctx context.Context) (*LossReport, error) {
 	running, err := r.job.Load().state() // read first, so that the report is not older than the job's end
 	l := r.assessGroups(ctx)
-	if len(l.Lost) > 0 && r.cfg.Sources != nil {
+	if r.cfg.Sources != nil {
 		r.planRestores(ctx, l)
 	}
 	if l.Restoring = running; err != nil && l.Leaderless > 0 {
@@ -339,12 +345,15 @@ func (r *Reviver) describeDrive(d id.Drive) MissingDrive {
 }
 
 // Revive recovers every lost group that has a surviving replica or a stored copy, and waits until
-// these groups have leaders. code must match the confirmation code of the current LossReport. If the
+// these groups have leaders. code must match a confirmation code of the current LossReport. If the
 // result has Restoring set, the recovery continues in the background.
 func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) {
 	lost, err := r.FindLosses(ctx)
 	if err != nil || lost.Restoring {
 		return lost, err
+	}
+	if code != "" && code == lost.SetAsideCode {
+		return r.startJob(ctx, func(ctx context.Context) error { return r.setAside(ctx, lost.setAside) })
 	}
 	if len(lost.Lost) == 0 && strings.HasPrefix(code, r.cfg.Cluster.String()+"-") { // an earlier attempt was interrupted
 		return r.startRestore(ctx, lost)

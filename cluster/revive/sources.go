@@ -29,10 +29,11 @@ type Restore struct {
 func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 	var sources []replica.Source
 	unsearched := slices.Clone(report.online)
-	for _, d := range r.cfg.Sources.Sources(ctx) {
-		if d.Damaged != "" {
-			report.Damaged = append(report.Damaged, d.Damaged)
-		}
+	found := r.cfg.Sources.Sources(ctx)
+	if report.planSetAside(found); len(report.Lost) == 0 {
+		return
+	}
+	for _, d := range found {
 		sources = append(sources, d.Sources...)
 		unsearched = slices.DeleteFunc(unsearched, func(other id.Drive) bool { return other == d.Drive })
 	}
@@ -69,7 +70,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 	}
 	report.Code = confirmationCode(report)
 	// The intact parts of a damaged drive may hold the changes that the plan would discard.
-	if slices.Sort(report.Damaged); len(report.Damaged) > 0 && slices.ContainsFunc(report.Lost, discardsChanges) {
+	if len(report.Damaged) > 0 && slices.ContainsFunc(report.Lost, discardsChanges) {
 		report.Code = ""
 	}
 }

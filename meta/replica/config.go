@@ -103,9 +103,10 @@ type Config struct {
 	// IsFallback, if set, reports whether a drive is a data drive in a cluster that has metadata
 	// drives. A voter on such a drive avoids leadership, and is the last choice for a quorum.
 	IsFallback func(drive id.Drive) bool
-	// DamagedDrives, if set, describes the local drives that are offline because their damaged
-	// metadata was kept in place.
-	DamagedDrives func() []string
+	// DamagedDrives, if set, describes the local drives whose damaged metadata was kept. SetAside makes the
+	// drive with the given DriveSources.Location set that metadata aside, and ignores other locations.
+	DamagedDrives func() []DriveSources
+	SetAside      func(location string)
 	// Logger receives log messages. By default they are discarded.
 	Logger *slog.Logger
 

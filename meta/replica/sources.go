@@ -86,8 +86,11 @@ func (s *Source) Key() string { return fmt.Sprintln(s.Kind, s.Group, s.Drive, s.
 type DriveSources struct {
 	Drive   id.Drive
 	Sources []Source
-	// Damaged is set instead of the other fields for one of Config.DamagedDrives.
-	Damaged string `json:",omitempty"`
+	// The remaining fields are set instead for one of Config.DamagedDrives. Damaged describes the damage,
+	// Location is the drive's node and path, and Online is set if the drive still serves its intact data.
+	Damaged  string `json:",omitempty"`
+	Location string `json:",omitempty"`
+	Online   bool   `json:",omitempty"`
 }
 
 // sourceCache holds the results of reading a drive's sources until the drive is reopened.
@@ -127,9 +130,7 @@ func (h *Host) Sources(ctx context.Context) (found []DriveSources) {
 	ctx, cancel := context.WithTimeout(ctx, sourceSearchTimeout)
 	defer cancel()
 	if h.cfg.DamagedDrives != nil {
-		for _, text := range h.cfg.DamagedDrives() {
-			found = append(found, DriveSources{Damaged: text})
-		}
+		found = h.cfg.DamagedDrives()
 	}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
@@ -148,6 +149,13 @@ func (h *Host) Sources(ctx context.Context) (found []DriveSources) {
 	}
 	wg.Wait()
 	return found
+}
+
+// SetAside calls Config.SetAside. It does not wait for the drive.
+func (h *Host) SetAside(_ context.Context, location string) {
+	if h.cfg.SetAside != nil {
+		h.cfg.SetAside(location)
+	}
 }
 
 func (l *loop) findSources() ([]Source, error) {

@@ -38,6 +38,7 @@ const (
 	opSources         op = 12 // Response: the node's []replica.DriveSources as JSON.
 	opRestore         op = 13 // Request: a replica.RestoreRequest as JSON.
 	opEraseKept       op = 14 // Request: a drive ID, then a time in ns (u64).
+	opSetAside        op = 15 // Request: the location of a damaged drive.
 )
 
 // isIdempotent reports whether a request can safely be resent to another node.

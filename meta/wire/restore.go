@@ -19,7 +19,7 @@ func (r *Router) Sources(ctx context.Context) []replica.DriveSources {
 	var wg sync.WaitGroup
 	wg.Go(func() { local = r.host.Sources(ctx) })
 	var mu sync.Mutex
-	r.callAllNodes(ctx, opSources, func(payload []byte) {
+	r.callAllNodes(ctx, request{op: opSources}, func(payload []byte) {
 		var found []replica.DriveSources
 		if json.Unmarshal(payload, &found) == nil {
 			mu.Lock()
@@ -29,6 +29,12 @@ func (r *Router) Sources(ctx context.Context) []replica.DriveSources {
 	})
 	wg.Wait()
 	return append(local, remote...)
+}
+
+// SetAside calls replica.Host.SetAside on all nodes that respond.
+func (r *Router) SetAside(ctx context.Context, location string) {
+	r.host.SetAside(ctx, location)
+	r.callAllNodes(ctx, request{op: opSetAside, payload: []byte(location)}, func([]byte) {})
 }
 
 // Restore calls replica.Host.Restore on the node that stores the source.

@@ -38,6 +38,7 @@ type Host interface {
 	EraseKept(ctx context.Context, drive id.Drive, notAfter time.Time) error
 	Status(ctx context.Context) raftgroup.Status
 	Sources(ctx context.Context) []replica.DriveSources
+	SetAside(ctx context.Context, location string)
 	Restore(ctx context.Context, request replica.RestoreRequest) error
 	SetRemoteTerm(group uint32, term uint64)
 	IsolatedReplicas(ctx context.Context) []replica.IsolatedReplica
@@ -200,6 +201,9 @@ func (s *Service) dispatch(ctx context.Context, r *request) ([]byte, error) {
 			return nil, kind.New(kind.InvalidArgument, "wire: malformed replica identifier")
 		}
 		return nil, h.NotifyIfRemoved(ctx, isolated)
+	case opSetAside:
+		h.SetAside(ctx, string(r.payload))
+		return nil, nil
 	case opSources:
 		return json.Marshal(h.Sources(ctx))
 	case opRestore:

@@ -55,7 +55,7 @@ func (r *Router) waitForLeader(ctx context.Context, group uint32) error {
 func (r *Router) Status(ctx context.Context) raftgroup.Status {
 	out := r.host.Status(ctx)
 	var mu sync.Mutex
-	r.callAllNodes(ctx, opStatus, func(payload []byte) {
+	r.callAllNodes(ctx, request{op: opStatus}, func(payload []byte) {
 		var s raftgroup.Status
 		if json.Unmarshal(payload, &s) != nil {
 			return
@@ -84,16 +84,16 @@ func mergeGroupStatus(a, b raftgroup.GroupStatus) raftgroup.GroupStatus {
 // callAllNodes sends a request to every node that is not hung, and calls visit for each successful
 // response. A hung node is instead sent a request for leader hints, as a probe. Without such
 // traffic, its recovery would never be noticed.
-func (r *Router) callAllNodes(ctx context.Context, requestOp op, visit func(payload []byte)) {
+func (r *Router) callAllNodes(ctx context.Context, req request, visit func(payload []byte)) {
 	var wg sync.WaitGroup
 	for _, n := range r.cfg.Peers.Nodes() {
 		c := r.clientFor(n.Address)
-		if c.isHung(requestOp) {
+		if c.isHung(req.op) {
 			go r.fetchHints(c)
 			continue
 		}
 		wg.Go(func() {
-			if a, err := c.do(ctx, request{op: requestOp}); err == nil && a.status == statusOK {
+			if a, err := c.do(ctx, req); err == nil && a.status == statusOK {
 				visit(a.payload)
 			}
 		})

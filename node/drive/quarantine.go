@@ -25,6 +25,7 @@ var ErrIndispensable = errors.New("it may hold the last copy of some metadata")
 // Damage describes a database or Raft log that a drive needs to set aside.
 type Damage struct {
 	Drive id.Drive
+	Path  string // of the drive
 	// ReplayLog reads the Raft log that remains when the database is set aside. It is nil if the
 	// Raft log itself is damaged.
 	ReplayLog func(replay func(pos log.Pos, kind uint8, payload []byte) error) error
@@ -34,7 +35,7 @@ type Damage struct {
 // only function that does so. It requires the approval of Config.CheckDispensable, and never
 // overwrites a directory that was set aside earlier.
 func (d *Drive) setAside(ctx context.Context, name string, cause error) error {
-	dir, damage := d.path(name), Damage{Drive: d.ID()}
+	dir, damage := d.path(name), Damage{Drive: d.ID(), Path: d.cfg.Path}
 	if name == badgerName {
 		damage.ReplayLog = d.replayRaftLog
 	}
