@@ -129,6 +129,12 @@ func (w *restoreFixture) reviveAndCheck(t *testing.T, source replica.SourceKind,
 	for name, body := range w.objects {
 		w.first.CheckObject(t, name, body, w.key)
 	}
+	if rollback {
+		var code string
+		waitForStatus(t, w.first, "the rollback is reported", func(s operations.Status) bool { code = s.RecoveryCode; return code != "" })
+		callAdminJSON(t, w.first, "POST", "metadata/acknowledge?code="+code, new(admin.Affected))
+	}
+	waitForStatus(t, w.first, "no recovery is pending", func(s operations.Status) bool { return s.RecoveryCode == "" })
 }
 
 func TestReviveFromBackup(t *testing.T) {

@@ -127,7 +127,7 @@ func checkBackupProgress(b *metabackup.Status, requested time.Time) (text string
 		return text, false, nil
 	}
 	if err == nil && b.Copies < b.WantedCopies {
-		err = fmt.Errorf("some groups have only %d of %d copies, because data drives are offline, draining, failing or nearly full; "+
+		err = fmt.Errorf("some groups have only %d of %d copies, because data drives are offline, draining, failing, quarantined or nearly full; "+
 			`check "holdfast admin status" and run the command again`, b.Copies, b.WantedCopies)
 	}
 	return text, true, err

@@ -428,7 +428,11 @@ func (cs *clusterState) placementProblems(excluded map[id.Drive]bool) []string {
 	if cs.isUnprotected() && len(cs.filterDrives(isDataDrive)) > 1 {
 		return []string{"scheme 1+0 has no parity, so added drives stay empty until you raise it with `holdfast admin scheme set`"}
 	}
-	return placement.RedundancyWarnings(cs.candidates(excluded), s.K, s.M, cs.maxVoters(), cs.nodeName)
+	numVoters := cs.maxVoters()
+	if cs.countRegrowingGroups() > 0 { // their current size is a separate problem
+		numVoters, _ = cs.DesiredReplicaCounts()
+	}
+	return placement.RedundancyWarnings(cs.candidates(excluded), s.K, s.M, numVoters, cs.nodeName)
 }
 
 // isUnprotected reports whether the scheme is 1+0, which has no redundancy. Data is then confined

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dgraph-io/badger/v4"
 
+	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/vfstest"
 	"holdfast/internal/vfs"
@@ -122,5 +123,15 @@ func TestDamagedIndexBlockFailsOnlyItsShards(t *testing.T) {
 	}
 	if failed == 0 || failed > shards/10 || d.Failed() != nil {
 		t.Errorf("%d of %d shards are unreadable; drive failure: %v", failed, shards, d.Failed())
+	}
+}
+
+func TestDeleteIsRejectedWhileShardsAreKept(t *testing.T) {
+	cfg := testConfig(t.TempDir())
+	cfg.KeepShards = func(id.Drive) bool { return true }
+	d := open(t, cfg)
+	defer closeDrive(t, d)
+	if err := d.Delete(t.Context(), nil); !kind.Is(err, kind.Conflict) {
+		t.Errorf("Delete = %v", err)
 	}
 }
