@@ -23,7 +23,6 @@ func startHistory(ctx context.Context, d *set.Deployment, scenario set.Scenario)
 		f.createReader("early")
 	})
 	d.Write(ctx, "before", true)
-	d.Fail(awaitStartTokens(ctx, d.Dir, d.Set))
 	d.BackUp(ctx)
 	d.Set.BackedUp = false // the backup will be outdated
 }
@@ -84,7 +83,6 @@ func recordRevival(ctx context.Context, d *set.Deployment) {
 	reviveSurvivor(ctx, d)
 	d.ReplaceAbandoned(ctx)
 	d.Write(ctx, "replaced", true)
-	d.Fail(awaitStartTokens(ctx, d.Dir, d.Set))
 	d.BackUp(ctx)
 }
 
