@@ -143,6 +143,8 @@ func selectBranches(replicas []*disk.Replica) (current sourceSet, others []other
 		switch s := selectSources(b, witnesses); {
 		case len(s.sources) == 0:
 			lostLater = true
+			diverged := func(r *disk.Replica) bool { return slices.ContainsFunc(current.replicas, r.Contradicts) }
+			current.incomplete = current.incomplete || slices.ContainsFunc(b, diverged) // another history is unreadable
 		case len(current.sources) == 0:
 			current = s
 			current.incomplete = s.incomplete || lostLater

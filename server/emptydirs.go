@@ -10,7 +10,6 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/plaintext"
 	"holdfast/internal/wait"
-	"holdfast/meta/raftgroup"
 )
 
 // emptyDirInterval is the time between checks of the empty directories that await confirmation.
@@ -89,17 +88,25 @@ func (s *server) confirmationAdvice(path string) string {
 	return "Mount the disk. If it is permanently lost, confirm its replacement with `" + command + "`"
 }
 
+// maxConfirmationAge is how long a recovery confirms the replacement of its abandoned drives. Such a
+// drive may return, and fail to mount much later.
+const maxConfirmationAge = time.Hour
+
 // abandonedDrives returns the drives whose loss an operator has confirmed with the revive command.
 func (s *server) abandonedDrives(ctx context.Context) (drives []id.Drive) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
+	rejoined := map[id.Drive]bool{}
 	for _, g := range s.groupStatus(ctx).Groups {
-		hasRejoined := func(d id.Drive) bool {
-			return slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == d })
-		}
 		for _, r := range g.Recoveries {
-			drives = append(drives, slices.DeleteFunc(slices.Clone(r.Abandoned), hasRejoined)...)
+			if time.Since(r.Time) > maxConfirmationAge {
+				continue
+			}
+			drives = append(drives, r.Abandoned...)
+			for _, m := range g.Members {
+				rejoined[m.Drive] = rejoined[m.Drive] || slices.Contains(r.Abandoned, m.Drive)
+			}
 		}
 	}
-	return drives
+	return slices.DeleteFunc(drives, func(d id.Drive) bool { return rejoined[d] })
 }

@@ -36,6 +36,8 @@ const (
 	// maxDelay is how long a shard write or a shutdown waits for a token, and startup for the check of
 	// recent shards. They must all proceed while a metadata group is unavailable.
 	maxDelay = time.Second
+	// maxRepairStall is how long missing shards may stay unrepaired before a scrub assesses the damage.
+	maxRepairStall = 2 * time.Minute
 	// minBackoff and maxBackoff limit the time between failed attempts.
 	minBackoff, maxBackoff = 250 * time.Millisecond, 5 * time.Second
 	// startupPollInterval is how often startup checks whether it can continue.
@@ -158,8 +160,9 @@ type ShardCheck func(ctx context.Context, drives []id.Drive, period id.DataPerio
 
 // pendingCheck describes the shards of a drive that have yet to be checked.
 type pendingCheck struct {
-	fromMs  int64 // see token
-	missing int   // result of the previous pass, or 0
+	fromMs     int64     // see token
+	missing    int       // result of the previous pass, or 0
+	progressAt time.Time // when missing last decreased
 }
 
 // RunChecks checks the shards of unverified drives until ctx is done.
@@ -208,7 +211,9 @@ func (g *Guard) checkShards(ctx context.Context, check ShardCheck) (done bool) {
 		case n > 0 && (c.missing == 0 || n < c.missing):
 			// The repair queue does not show how many shards each object lacks, so the drive stays
 			// unverified while the repair makes progress.
-			c.missing, done = n, false
+			c.missing, c.progressAt, done = n, time.Now(), false
+		case n > 0 && (time.Since(c.progressAt) < maxRepairStall || w.drive.MarkLostShards() != nil):
+			done = false
 		case w.check.CompareAndSwap(c, nil) && c.fromMs == 0:
 			w.changed.Store(true) // the next start need not check all shards again
 		}

@@ -269,3 +269,31 @@ func FuzzTokenFile(f *testing.F) {
 		}
 	})
 }
+
+func TestUnwritableDriveDoesNotBlockStartup(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.stop()
+		f.file, f.crashAt = nil, f.writes
+		f.start(true)
+		ctx, cancel := context.WithTimeout(f.t.Context(), time.Minute)
+		defer cancel()
+		if err := f.guard.WaitCompared(ctx); err != nil {
+			f.t.Error(err)
+		}
+	})
+}
+
+func TestDriveStaysUnverifiedDuringSlowRepair(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.guard.watcherOf(f.drive).check.Store(&pendingCheck{fromMs: 1})
+		for range 5 {
+			f.guard.checkShards(f.t.Context(), func(_ context.Context, d []id.Drive, _ id.DataPeriod) (map[id.Drive]int, error) {
+				return map[id.Drive]int{d[0]: 500}, nil
+			})
+			time.Sleep(maxBackoff)
+		}
+		if len(f.guard.Unverified()) != 1 {
+			f.t.Error("a drive that lacks 500 shards counts as verified")
+		}
+	})
+}

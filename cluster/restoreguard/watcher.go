@@ -158,6 +158,7 @@ func (w *watcher) recordFindings(ctx context.Context, file tokenFile, doc *metap
 	case older:
 		w.cfg.Logger.Warn("a drive is older than the metadata, probably because it was restored; its missing shards will be rebuilt",
 			"drive", w.drive.ID(), "path", w.drive.Status().Path)
+		defer w.compared.Store(true) // even if the write fails, the drive reports the loss
 		return true, w.drive.MarkLostShards()
 	case newer: // the drive may have deleted shards that the metadata references again
 		w.requestCheck(0)

@@ -170,7 +170,8 @@ func (r *Roster) applyRules(h Handshake, running map[string]*Greeting) (rejectio
 			continue
 		}
 		rejection = fmt.Errorf("%w: %s and %s have the same identity", ErrCopy, c.theirs, c.ours)
-		if c.ours.ID == r.cfg.Self.ID && trusted && !r.ready && (theirs.Ready || theirs.precedes(*ours)) {
+		replaced := r.peer(h.Peer.Self.ID).admitted && theirs.Ready // the peer had admitted this process
+		if c.ours.ID == r.cfg.Self.ID && (replaced || trusted && !r.ready && (theirs.Ready || theirs.precedes(*ours))) {
 			return r.withdraw(c.theirs)
 		}
 		if c.theirs.ID == h.Peer.Self.ID && ours.Ready {
@@ -186,7 +187,7 @@ func (r *Roster) applyRules(h Handshake, running map[string]*Greeting) (rejectio
 // withdraw permanently disconnects the local process. The process does not exit, because a service
 // manager would restart it until it found the holder offline.
 func (r *Roster) withdraw(holder Process) error {
-	r.withdrawn = fmt.Errorf("%w: %s stays offline until it is restarted, because %s was already running with the same identity", ErrCopy, r.cfg.Self, holder)
+	r.withdrawn = fmt.Errorf("%w: %s stays offline until it is restarted, because %s is running with the same identity", ErrCopy, r.cfg.Self, holder)
 	r.cfg.Logger.Error("cannot join the cluster", "error", r.withdrawn, "remedy", Remedy)
 	for _, p := range r.peers {
 		p.disconnect()

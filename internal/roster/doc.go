@@ -12,8 +12,8 @@
 //     holder's connections are then closed.
 //  3. Unrelated rosters are not merged if they list two running processes for one node.
 //  4. A process that was rejected in favor of a ready holder stays rejected. A starting process
-//     that finds a holder of its own identity withdraws until it is restarted. Otherwise a copy
-//     would take over at the next restart of the original.
+//     that finds a holder of its own identity withdraws until it is restarted, and so does a process
+//     that a peer has replaced. Otherwise it would take over at the next restart of another node.
 //
 // # Format
 //

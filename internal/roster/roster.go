@@ -93,7 +93,7 @@ func New(cfg Config) (*Roster, error) {
 func (r *Roster) Close() { r.cancel() }
 
 // SetReady records that the local process has registered with a metadata quorum. A ready process
-// never withdraws.
+// withdraws only if a peer has replaced it.
 func (r *Roster) SetReady() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -85,6 +85,8 @@ func TestReplacedProcessIsDisconnectedAndStaysRejected(t *testing.T) {
 	join(t, hung, a, ErrCopy)
 	delete(n, "b2")
 	join(t, hung, a, ErrCopy)
+	delete(n, "a1")
+	join(t, hung, n.start(t, "a2"), ErrCopy) // a restarted peer knows nothing of the replacement
 }
 
 func TestMixedJoinListDoesNotMergeCopies(t *testing.T) {

@@ -129,6 +129,9 @@ func (h *Host) Kept(drive id.Drive) (all []raftgroup.KeptReplica) {
 	return all
 }
 
+// HasStarted reports whether the replicas of a local drive have been loaded. Until then, Kept returns none.
+func (h *Host) HasStarted(drive id.Drive) bool { return h.driveLoop(drive) != nil }
+
 // EraseKept erases the kept replicas on a local drive, except those that were stopped after the given
 // time, which the operator cannot have seen. The drive then accepts new replicas of their groups.
 func (h *Host) EraseKept(ctx context.Context, drive id.Drive, notAfter time.Time) error {
