@@ -8,7 +8,7 @@ import (
 )
 
 // Admission of messages. Every message carries a stamp of its sender's history. If the stamp does not
-// prove that the sender and the recipient share one history, the message is dropped and the two
+// prove that the sender and the recipient share one history, the message is held back and the two
 // exchange their full claims. history.Judge then decides whether they cooperate, or which one yields.
 
 // claimTTLTicks is how long the claim of another replica is cached.
@@ -24,6 +24,7 @@ type claimKey struct {
 type peerClaim struct {
 	claim *history.Claim
 	tick  uint64
+	held  *Message // the latest message that waits for the claim
 }
 
 // setHistory replaces the history of r.
@@ -123,12 +124,16 @@ func (l *loop) onClaim(m *Message) {
 	if m.Control.Kind == ClaimRequest {
 		l.sendClaim(m.Group, m.From, ClaimReport)
 	}
-	l.claims[claimKey{m.Group, m.From}] = peerClaim{peer, l.tick}
+	key := claimKey{m.Group, m.From}
+	held := l.claims[key].held
+	l.claims[key] = peerClaim{claim: peer, tick: l.tick}
 	switch r, verdict := l.replicas[m.Group], l.judge(m.Group, peer); {
 	case verdict == history.Yield:
 		l.yield(m.Group, &peer.History, func() {})
 	case verdict == history.Cooperate && r != nil:
-		_ = l.checkEntry(r, m) && l.observeCommit(r, peer.History.Last)
+		if l.checkEntry(r, m) && l.observeCommit(r, peer.History.Last) && held != nil {
+			l.onMessage(held)
+		}
 	}
 }
 
@@ -152,10 +157,13 @@ func (l *loop) admit(r *replica, m *Message) bool {
 	if !own.Matches(m.Stamp) {
 		if peer := l.cooperatingHistory(m); peer == nil || peer.Last.Term != m.Stamp.Last.Term {
 			key := claimKey{m.Group, m.From}
-			if last, ok := l.claims[key]; !ok || l.tick >= last.tick+rankTicks {
-				l.claims[key] = peerClaim{tick: l.tick}
+			last, ok := l.claims[key]
+			if !ok || l.tick >= last.tick+rankTicks {
+				last = peerClaim{tick: l.tick}
 				l.sendClaim(m.Group, m.From, ClaimRequest)
 			}
+			last.held = new(*m)
+			l.claims[key] = last
 			return false
 		}
 	}

@@ -115,6 +115,7 @@ func (l *loop) applyConfChange(r *replica, e *pb.Entry) {
 		r.config.MarkStandbys(cc.GetChanges())
 	}
 	l.host.updateLeadership(r, func(now *leadership) { now.config = r.config })
+	r.trackPlaceholders(old, added)
 	r.onMembershipChange(old)
 }
 

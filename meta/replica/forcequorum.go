@@ -110,6 +110,16 @@ func (l *loop) finishOldRecovery(r *replica) {
 	})
 }
 
+// trackPlaceholders completes r.lostMembers while the log of an old release is applied. That release
+// replaced each lost member with a voter on the same drive that had no storage.
+func (r *replica) trackPlaceholders(old *raftgroup.Config, added map[uint64]id.Drive) {
+	for raftID, drive := range added {
+		if _, lost := r.lostMembers[old.VoterOnDrive(drive)]; lost && r.config.IsVoter(raftID) {
+			r.lostMembers[raftID] = false
+		}
+	}
+}
+
 // isFromOldGeneration reports whether m comes from a non-member that a recovery has excluded. It covers
 // the senders and the recoveries of releases up to 0.5.0, which have no lineage. A replica without state
 // does not know that the sender was removed, and its response would raise the sender's term into the
