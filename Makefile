@@ -32,7 +32,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -41,7 +41,7 @@ build:
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race clients minio-diff faults media receivers bytes walk worst cluster sites rescue rolling
 check-long: PARTS := limits race-all rabbitmq vault firefox clients-all faults media-long sites sites-upgrade sites-sse-c rolling old-drives \
-	cluster-all cluster-long power refill ssd grow seeds fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
+	cluster-all cluster-long power refill ssd grow seeds histories fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -268,6 +268,10 @@ sim:
 # make integration runs seeds 1 to 16.
 seeds:
 	$(MAKE) --no-print-directory sim SEEDS=200 SEED0=17
+
+# Simulates rollbacks, clones, revivals and returning drives. make integration runs seeds 1 to 3.
+histories:
+	go test -tags integration ./internal/sim -run TestHistoriesNeverMix -bench '^$$' -timeout 0 -history-seeds $(or $(SEEDS),200) -seed0 $(or $(SEED0),4)
 
 # Runs the long fault scenarios with new seeds each time: make faults-long HOURS=8
 faults-long:

@@ -12,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/internal/testsupport/vfstest"
 	"holdfast/object"
 )
@@ -56,7 +57,7 @@ func TestAbandonedNodesReturn(t *testing.T) {
 				c.writeThroughAll("revived", time.Second)
 				test.restart(c, gone, l.Cluster.String())
 				c.writeThroughAll("returned", 10*time.Second)
-				if !c.await(recoveryTimeout, c.isHealthy) {
+				if !c.await(recoveryTimeout, func() bool { c.acceptLosses(); return c.isHealthy() }) {
 					t.Errorf("not healthy: %s", c.describeProblems())
 				}
 				for i, n := range c.nodes {
@@ -119,6 +120,9 @@ func (c *cluster) restartBehindPartition(gone []*node, _ string) {
 	time.Sleep(2 * time.Minute)
 	cut(false)
 	time.Sleep(30 * time.Second) // gossip has to find the other side
+	if !slices.ContainsFunc(c.status().Problems, func(p health.Problem) bool { return p.Code == health.MetadataQuarantined }) {
+		c.t.Errorf("the other history is not quarantined: %s", c.describeProblems())
+	}
 }
 
 // writeThroughAll writes small objects through every node that is ready, and records those that

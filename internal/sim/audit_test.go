@@ -79,10 +79,14 @@ type inventory struct {
 	shards       map[id.Drive]map[shards.Shard]bool
 }
 
+func newAuditor(c *cluster) *auditor {
+	return &auditor{c: c, drives: map[id.Drive]*auditedDrive{}, corrupted: map[shards.Drive]bool{}}
+}
+
 // startAudit starts to poll the status from all nodes in turn, and to verify every status. The
 // returned function stops both, and may be called repeatedly.
 func (c *cluster) startAudit() (stop func()) {
-	a := &auditor{c: c, drives: map[id.Drive]*auditedDrive{}, corrupted: map[shards.Drive]bool{}}
+	a := newAuditor(c)
 	c.auditor = a
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var polling, verifying sync.WaitGroup

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -160,6 +161,20 @@ var shapes = [][2]int{{1, 4}, {3, 2}, {5, 1}, {3, 1}, {4, 1}}
 
 func (c *cluster) logEvent(format string, args ...any) {
 	c.history.add(time.Since(c.startTime), format, args...)
+}
+
+func (c *cluster) must(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
+
+// newDir creates an empty directory that is removed with the cluster.
+func (c *cluster) newDir() string {
+	dir, err := os.MkdirTemp(c.dir, "")
+	c.must(err)
+	return dir
 }
 
 func (c *cluster) run() {

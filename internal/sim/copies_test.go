@@ -80,7 +80,7 @@ func (n *node) startJoining(join ...*node) {
 // checkOnlyOwnNodes checks that each running node reaches exactly the running nodes of c.
 func (c *cluster) checkOnlyOwnNodes() {
 	c.t.Helper()
-	running := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return !n.isRunning() })
+	running := c.runningNodes()
 	var want, got []string
 	for _, n := range running {
 		want = append(want, n.ip+":9001")

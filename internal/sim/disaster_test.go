@@ -85,6 +85,7 @@ func (c *cluster) loseHalfAndRecover() {
 		}
 	}
 	c.lostKeys(here, l.Cluster.String())
+	c.acknowledgeRecovery()
 	if !c.await(recoveryTimeout, c.isRebuilt) {
 		c.t.Errorf("not healthy after marking data as lost: %s", c.describeProblems())
 	}
@@ -98,6 +99,14 @@ func (c *cluster) loseHalfAndRecover() {
 	}
 	if again := c.lostKeys(here, ""); len(again) != len(lost) {
 		c.t.Errorf("%d keys were lost, and now %d", len(lost), len(again))
+	}
+}
+
+// acknowledgeRecovery checks that the status reports a recovery, and acknowledges it.
+func (c *cluster) acknowledgeRecovery() {
+	c.t.Helper()
+	if n, err := c.anyServer().Operator.AcknowledgeRecoveries(c.t.Context(), c.status().RecoveryCode); n == 0 || err != nil {
+		c.t.Fatalf("%d recoveries were acknowledged: %v\n%s", n, err, c.describeProblems())
 	}
 }
 
@@ -176,6 +185,7 @@ func TestRevivalUsesRemovedNodeThatStillRuns(t *testing.T) {
 		c.nodes = slices.Delete(c.nodes, 1, 2)
 		c.await(recoveryTimeout, c.allServing)
 		c.lostKeys(here, l.Cluster.String())
+		c.acknowledgeRecovery()
 		if !c.await(4*time.Minute, c.isRebuilt) { // a leader that cannot be moved yet must not delay the other groups
 			t.Errorf("not healthy with new nodes: %s", c.describeProblems())
 		}

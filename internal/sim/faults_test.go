@@ -220,6 +220,7 @@ type corruption struct {
 // hasUnrepairedDamage reports whether it is unsafe to inject more damage. If the last corruption is
 // still present, it starts a scrub to find it.
 func (c *cluster) hasUnrepairedDamage() bool {
+	c.checkNoKeptReplicas() // before a fault can destroy them
 	if c.corruption != nil && c.corruption.isPresent() {
 		if s := c.anyServer(); s != nil {
 			_, _ = s.Operator.StartScrub(c.t.Context(), false) // retried on the next call

@@ -141,6 +141,7 @@ func (c *cluster) loseMetadataDrivesAndRevive() {
 		n.start()
 		c.await(time.Minute, c.isHealthy)
 	}
+	c.acknowledgeRecovery()
 	// Every simulated process has its own directory, so the new drives do not have the old paths.
 	for _, d := range missing {
 		if _, err := c.anyServer().Operator.RemoveDrive(c.t.Context(), d.ID.String(), true); err != nil {

@@ -66,6 +66,22 @@ func (c *cluster) awaitRecovery() {
 	c.logEvent("healthy after %s", time.Since(began))
 }
 
+// checkNoKeptReplicas fails the test if a running node has a replica of another history. Such a
+// replica stays until an operator erases it.
+func (c *cluster) checkNoKeptReplicas() {
+	for _, n := range c.nodes {
+		r := n.readyServer()
+		if r == nil {
+			continue
+		}
+		for drive := range r.LocalDrives.Routes() {
+			if kept := r.Groups.Kept(drive); len(kept) > 0 {
+				c.t.Errorf("drive %s of %s has replicas of another history: %+v", drive, n.name, kept)
+			}
+		}
+	}
+}
+
 // moveGracePeriod is the simulated time that replica moves get to finish. A move takes about a
 // second.
 const moveGracePeriod = 10 * time.Second
@@ -92,6 +108,7 @@ func (c *cluster) verify() {
 	if !c.await(recoveryTimeout, c.isHealthy) {
 		c.t.Errorf("no longer healthy: %s", c.describeProblems())
 	}
+	c.checkNoKeptReplicas()
 	var drives []string
 	for _, n := range c.nodes {
 		drives = append(drives, n.drives()...)
@@ -110,7 +127,7 @@ func (c *cluster) verify() {
 
 // awaitMetadataPlacement waits until the replicas have moved to the metadata drives, if there are any.
 func (c *cluster) awaitMetadataPlacement() {
-	if *withMetadataDrives && !c.await(recoveryTimeout, func() bool {
+	if _, metadata := c.nodes[0].drivesByRole(); len(metadata) > 0 && !c.await(recoveryTimeout, func() bool {
 		s := c.status()
 		return s != nil && s.Rebalance.Surveyed && s.Rebalance.LeftReplicas == 0 && s.Metadata != nil && s.Metadata.GroupsMoving == 0
 	}) {

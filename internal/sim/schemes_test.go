@@ -3,14 +3,11 @@
 package sim
 
 import (
-	"bufio"
 	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"os"
-	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -206,29 +203,15 @@ func TestRescueDuringSchemeChange(t *testing.T) {
 
 // rescue returns the contents of the objects that package rescue recovers from the drives.
 func (c *cluster) rescue(drives []string) map[string][]byte {
-	check := func(err error) {
-		c.t.Helper()
-		if err != nil {
-			c.t.Fatal(err)
-		}
-	}
-	dir := filepath.Join(c.dir, "rescued")
-	folder, err := rescue.NewFolder(dir)
-	check(err)
-	lists := filepath.Join(dir, rescue.AuxDirName)
-	_, err = rescue.Run(c.t.Context(), rescue.Config{Drives: drives, Secret: c.secret, Target: folder, Has: folder.Has, List: lists})
-	check(err)
-	check(folder.Close())
-	list, err := os.ReadFile(filepath.Join(lists, rescue.ListFileName))
-	check(err)
 	objects := map[string][]byte{}
-	for lines := bufio.NewScanner(bytes.NewReader(list)); lines.Scan(); {
-		var e rescue.Entry
-		if check(json.Unmarshal(lines.Bytes(), &e)); e.State != rescue.Recovered {
+	entries, _ := c.rescueVersions(drives)
+	for _, e := range entries {
+		if e.State != rescue.Recovered {
 			c.t.Fatalf("%s is %s: %s", e.Key, e.State, e.Reason)
 		}
-		objects[e.Key], err = os.ReadFile(filepath.Join(dir, e.File))
-		check(err)
+		body, err := os.ReadFile(e.File)
+		c.must(err)
+		objects[e.Key] = body
 	}
 	return objects
 }

@@ -127,7 +127,7 @@ func (h *history) report(t *testing.T, seed uint64, start time.Time) {
 	if !t.Failed() && *seeds > 1 {
 		return
 	}
-	t.Logf("to reproduce: go test -tags integration ./internal/sim -seeds 1 -seed0 %d\n%s", seed, h)
+	t.Logf("to reproduce: go test -tags integration ./internal/sim -run '%s$' -seeds 1 -seed0 %d\n%s", t.Name(), seed, h)
 	if *logDir != "" {
 		path := filepath.Join(*logDir, fmt.Sprintf("seed-%d.log", seed))
 		if err := os.WriteFile(path, []byte(h.log.String()), 0o600); err != nil {
