@@ -89,8 +89,8 @@ var plantedBugs = []plantedBug{
 	{"stale shard is accepted as current", "erasure/fanout/check.go", "if have != want {", "if false && have != want {", "./erasure/fanout", "TestToleratesAnyMFaults/^1$"},
 	{"part in use is deleted with the unused parts", "meta/fsm/completeupload.go", "&& !isBitSet(keptParts, p.Number)", "", "./cluster/repair", "TestCleanupDoesNotDeleteLiveParts"},
 	{"Raft log corruption is mistaken for the end of the log", "node/drive/log/recover.go", "case !wasSynced:", "case !wasSynced || true:", "./meta/replica", "TestCorruptLogLosesNoCommittedEntry"},
-	{"applied index is saved outside the transaction", "meta/replica/applier.go", "err := saveApplied(txn, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})",
-		"err := func() error {\n\t\t\tother := a.kv.Begin(true)\n\t\t\tdefer other.Discard()\n\t\t\t_ = saveApplied(other, j.r.group, j.r.id, entryID{last.GetIndex(), last.GetTerm()})\n\t\t\treturn other.Commit()\n\t\t}()",
+	{"applied index is saved outside the transaction", "meta/replica/applier.go", "err := raftstate.SaveApplied(txn, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}, j.r.lastAppliedTime())",
+		"err := func() error {\n\t\t\tother := a.kv.Begin(true)\n\t\t\tdefer other.Discard()\n\t\t\t_ = raftstate.SaveApplied(other, j.r.group, j.r.id, history.EntryID{Index: last.GetIndex(), Term: last.GetTerm()}, j.r.lastAppliedTime())\n\t\t\treturn other.Commit()\n\t\t}()",
 		"./meta/replica", "TestLinearizableUnderRandomFaults"},
 	{"abandoned command is still applied", "meta/replica/request.go", " || r.fenced.containsCommand(p.data)", "", "./meta/wire", "TestLeaderRejectsCommandReportedAsNotApplied"},
 	{"read does not wait for committed entries", "meta/replica/request.go", "if r.applied.Load() >= confirmed.index {", "if true {", "./meta/replica", "TestCorruptLogLosesNoCommittedEntry"},
@@ -164,6 +164,13 @@ var plantedBugs = []plantedBug{
 		simulationPkg, "TestSchemeChangeOnCorruptingDisk"},
 	{"re-encoding accepts inconsistent shards", "erasure/fanout/verifiedget.go", "if want[i] && b != nil && ", "if false && ", "./cluster/rebalance", "TestInconsistentDataIsNotReencoded"},
 	{"re-encoding can swap in shards that the sweep has deleted", "cluster/shardmove/generations.go", "if len(ids) > 0 {", "if false {", "./cluster/repair", "TestSweepCancelsAttemptBeforeDeletingItsShards"},
+	{"histories that fork within a past term count as one", "meta/history/history.go", "return e.Index > end.Index", "return false", "./meta/history", "TestVerdictsAgreeWithEntries"},
+	{"histories yield to a replica without a quorum", "meta/history/verdict.go", " || !peer.Active", "", "./meta/history", "TestForkIsDecidedByQuorum"},
+	{"histories use the same terms", "meta/replica/election.go", "1, rand.Uint64())", "1, 0*rand.Uint64())", "./meta/replica", "TestReplicaOfAnotherHistoryIsQuarantined"},
+	{"histories are not compared when a message arrives", "meta/replica/admission.go", "if !own.Matches(m.Stamp) {", "if false && !own.Matches(m.Stamp) {", "./meta/replica", "TestReplicaOfAnotherHistoryIsQuarantined"},
+	{"histories that yield are not kept", "meta/replica/kept.go", "return last.Index <= 1 ||", "return true ||", "./meta/replica", "TestAbandonedReplicasAreKeptOnlyIfTheyHaveChanges"},
+	{"histories that went back in time win elections", "meta/replica/election.go", "return committed.Index > r.history.Last.Index &&", "return false &&", "./meta/replica", "TestRestoredQuorumDoesNotOutvoteNewerReplica"},
+	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
 }
 
@@ -171,7 +178,7 @@ var plantedBugs = []plantedBug{
 var secondEdits = map[string]sourceEdit{
 	"new leader assumes that all members are healthy":         {"meta/replica/removalcheck.go", "l.cfg.Transport != nil && l.tick-r.leaderSince < removalApprovalTicks", "false"},
 	"group counts as healthy before members learn the config": {"meta/replica/send.go", "r.config.IsJoint() || r.membership.unannounced {", "false {"},
-	"leadership moves to a replica that has just crashed":     {"meta/replica/votedelay.go", "l.out.add(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})", "_ = decline"},
+	"leadership moves to a replica that has just crashed":     {"meta/replica/votedelay.go", "l.send(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: decline})", "_ = decline"},
 	"ordinary users can upload replicas":                      {"api/s3/replicationsource.go", "func (c *call) rejectUserReplica() error {", "func (c *call) rejectUserReplica() error {\n\tif c.sourceCluster = (&access.Source{LiftLocks: true}); true {\n\t\treturn nil\n\t}"},
 	"message is resent after its buffer was released":         {"internal/rpc/codec.go", "pool, b.consumed = buffer.Pool{}, true\n\t\tb.Given = nil\n", "pool = buffer.Pool{}\n"},
 }
