@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/meta/history"
@@ -27,20 +28,24 @@ func TestAbandonedDataStaysReported(t *testing.T) {
 
 func TestAbandonedDriveIsRebuiltWithoutDelay(t *testing.T) {
 	w := newTestEnv(t, 8)
-	abandoned, offline := w.drives[1].Status().ID, w.drives[2].Status().ID
-	for _, d := range []id.Drive{abandoned, offline} {
+	abandoned, offline, rejoined := w.drives[1].Status().ID, w.drives[2].Status().ID, w.drives[3].Status().ID
+	for _, d := range []id.Drive{abandoned, offline, rejoined} {
 		w.putDrive(d, metapb.Drive_ACTIVE)
 		w.layout.updateDrive(d, setOffline)
 	}
+	w.layout.updateDrive(rejoined, func(d *cluster.DriveView) { d.Changed = w.repair.cfg.Now().Add(time.Minute) })
 	g := newGroupsLeading(1)
 	g.status.Groups = []raftgroup.GroupStatus{{Group: 1, Recoveries: []history.Recovery{
 		{Time: w.repair.cfg.Now().Add(-time.Hour), Abandoned: []id.Drive{offline}},
-		{Time: w.repair.cfg.Now(), Abandoned: []id.Drive{abandoned}},
+		{Time: w.repair.cfg.Now(), Abandoned: []id.Drive{abandoned, rejoined}},
 	}}}
 	w.repair.cfg.Groups = g
 	w.repair.markAbandonedDrives(t.Context())
 	if w.driveState(abandoned) != metapb.Drive_GONE || w.driveState(offline) != metapb.Drive_ACTIVE {
 		t.Errorf("abandoned drive %v, offline drive %v", w.driveState(abandoned), w.driveState(offline))
+	}
+	if state := w.driveState(rejoined); state != metapb.Drive_ACTIVE {
+		t.Errorf("a drive that has rejoined is %v during a restart", state)
 	}
 }
 

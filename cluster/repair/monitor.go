@@ -243,7 +243,8 @@ func (r *Repairer) markAbandonedDrives(ctx context.Context) {
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
 		for _, recovery := range g.Recoveries {
 			if r.cfg.Now().Sub(recovery.Time).Abs() < abandonmentPeriod {
-				abandoned = append(abandoned, recovery.Abandoned...)
+				rejoined := func(d id.Drive) bool { return f.Drive(d) != nil && f.Drive(d).Changed.After(recovery.Time) }
+				abandoned = append(abandoned, slices.DeleteFunc(slices.Clone(recovery.Abandoned), rejoined)...)
 			}
 		}
 	}
