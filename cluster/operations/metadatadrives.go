@@ -125,7 +125,8 @@ func (cs *clusterState) toleranceByRole(repairsQueued bool) (data, metadata *Tol
 		spare := cs.groupTolerance(g, driveDomain)
 		readyOn := map[bool]int{} // true for metadata drives, false for data drives
 		for _, m := range voters(g) {
-			if m.Ready() && cs.Alive(m.Drive) {
+			// The quorum can depend on a voter that is not yet known to have caught up.
+			if m.Uninformed = false; m.Ready() && cs.Alive(m.Drive) {
 				readyOn[cs.IsMetadata(m.Drive)]++
 			}
 		}

@@ -143,3 +143,12 @@ func TestSchemeChangeWaitsForStandbys(t *testing.T) {
 		}
 	}
 }
+
+func TestUninformedVoterLimitsToleranceOfItsKindOfDrive(t *testing.T) {
+	w := newClusterWithMetadataDrives(t, 1, 6, 1)
+	m := &w.status[2].Members[1]
+	m.Voter, m.Standby, m.Uninformed = true, false, true
+	if got := computeTolerance(t, w, false).DataDrives; got.Reads != 0 {
+		t.Errorf("one of two voters is on a data drive, but %d data drives may fail", got.Reads)
+	}
+}

@@ -262,7 +262,7 @@ func (r *historyRun) connectOnly(slots []*slot) {
 		cut := func(cut bool) {
 			r.logEvent("%v are cut off: %v", returning, cut)
 			for _, s := range returning {
-r.setIsolated(s.node.ip, running, cut)
+				r.setIsolated(s.node.ip, running, cut)
 			}
 		}
 		cut(true)

@@ -7,12 +7,12 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"errors"
-"fmt"
-"os"
-"path/filepath"
+	"fmt"
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"time"
@@ -20,7 +20,7 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cluster/revive"
 	"holdfast/identity/sigv4"
-rescuedisk "holdfast/rescue/disk"
+	rescuedisk "holdfast/rescue/disk"
 )
 
 const (
@@ -115,54 +115,54 @@ func (r *historyRun) restoreRedundancy() {
 				o.deleted, o.owed = true, mustServe
 			}
 		}
-r.replaceLapsedDrives()
+		r.replaceLapsedDrives()
 	}
 	if !r.await(operatorTimeout, func() bool {
-if r.healthy { // the warning about a clone outlasts the clone
-return r.isHealthy() && r.checkStatus().Redundancy.Full
-}
-r.acceptLosses()
+		if r.healthy { // the warning about a clone outlasts the clone
+			return r.isHealthy() && r.checkStatus().Redundancy.Full
+		}
+		r.acceptLosses()
 		return r.isHealthy() && isOK(r.checkStatus())
 	}) {
 		r.t.Fatalf("redundancy is not restored: %s", r.describeProblems())
 	}
-r.checkObjects()
+	r.checkObjects()
 	r.healthy = true
 	r.logEvent("redundancy is full")
 }
 
 // replaceLapsedDrives replaces the drives that a single server keeps offline because of their history.
 func (r *historyRun) replaceLapsedDrives() {
-n, lapsed := r.nodes[0], r.anyServer().Groups.Status(r.t.Context()).Lapsed
-if len(lapsed) == 0 {
-return
-}
-n.stop()
-var emptied []string
-for _, path := range n.drives() {
-d, err := rescuedisk.ReadIdentity(path)
-if r.must(err); lapsed[d.ID].ID != "" {
-r.logEvent("%s is replaced with an empty drive", filepath.Base(path))
-r.must(errors.Join(os.RemoveAll(path), os.Mkdir(path, 0o700)))
-emptied = append(emptied, path)
-}
-}
-n.start()
-r.restoreService()
-operator := r.anyServer().Operator
-for _, path := range emptied {
-if _, err := rescuedisk.ReadIdentity(path); err != nil { // the server waits for a confirmation
-_, err = operator.AddDrive(r.t.Context(), "", path)
-r.must(err)
-}
-}
-// Every simulated process has its own directory, so the new drives do not have the old paths.
-for d := range lapsed {
-_, err := operator.RemoveDrive(r.t.Context(), d.String(), true)
-r.logEvent("drive %s is removed: %v", d, err)
-}
-r.snapshots = nil // they are copies of other drives
-r.takeSnapshot()
+	n, lapsed := r.nodes[0], r.anyServer().Groups.Status(r.t.Context()).Lapsed
+	if len(lapsed) == 0 {
+		return
+	}
+	n.stop()
+	var emptied []string
+	for _, path := range n.drives() {
+		d, err := rescuedisk.ReadIdentity(path)
+		if r.must(err); lapsed[d.ID].ID != "" {
+			r.logEvent("%s is replaced with an empty drive", filepath.Base(path))
+			r.must(errors.Join(os.RemoveAll(path), os.Mkdir(path, 0o700)))
+			emptied = append(emptied, path)
+		}
+	}
+	n.start()
+	r.restoreService()
+	operator := r.anyServer().Operator
+	for _, path := range emptied {
+		if _, err := rescuedisk.ReadIdentity(path); err != nil { // the server waits for a confirmation
+			_, err = operator.AddDrive(r.t.Context(), "", path)
+			r.must(err)
+		}
+	}
+	// Every simulated process has its own directory, so the new drives do not have the old paths.
+	for d := range lapsed {
+		_, err := operator.RemoveDrive(r.t.Context(), d.String(), true)
+		r.logEvent("drive %s is removed: %v", d, err)
+	}
+	r.snapshots = nil // they are copies of other drives
+	r.takeSnapshot()
 }
 
 // eraseCommand matches the command that an operator copies from the status.
