@@ -80,7 +80,7 @@ func (b branch) covers(r *disk.Replica, relation disk.Relation) bool {
 }
 
 // sortBranches applies the server's order of precedence, as far as the drives show it: the latest
-// recovery prevails, and then a history that no server has superseded. Ties stay in log order.
+// recovery prevails unless it has lapsed, and then a history that no server has superseded. Ties stay in log order.
 func sortBranches(branches []branch) {
 	superseded := func(b, other branch) int {
 		if slices.ContainsFunc(b, func(r *disk.Replica) bool { return r.Origin == disk.Superseded && !slices.Contains(other, r) }) {
@@ -88,8 +88,14 @@ func sortBranches(branches []branch) {
 		}
 		return 0
 	}
+	lapsed := func(b branch) int {
+		if b[0].Lapsed {
+			return 1
+		}
+		return 0
+	}
 	slices.SortStableFunc(branches, func(a, b branch) int {
-		return cmp.Or(b.lastRecovery().Time.Compare(a.lastRecovery().Time), cmp.Compare(generation(b[0]), generation(a[0])), superseded(a, b)-superseded(b, a))
+		return cmp.Or(lapsed(a)-lapsed(b), b.lastRecovery().Time.Compare(a.lastRecovery().Time), cmp.Compare(generation(b[0]), generation(a[0])), superseded(a, b)-superseded(b, a))
 	})
 }
 

@@ -44,7 +44,7 @@ const (
 	// adviceEmpty is the advice for an empty directory.
 	adviceEmpty = "If the disk was replaced, restart the node to format it as a new drive. Otherwise, mount the disk or restore the directory"
 	// adviceLapsed is the advice for a drive with a recovery that was put aside.
-	adviceLapsed = "Save any objects that you need from it with `holdfast rescue`, which regards its history as the current one, and erase it. To continue from this drive instead, start the server without the other drives"
+	adviceLapsed = "Save any objects that you need from it with `holdfast rescue`, and then empty its directory. To continue from this drive instead, start the server without the other drives"
 	// adviceKept is the advice for a drive whose damaged metadata could not be set aside.
 	adviceKept = "Do not erase the drive. It is rebuilt automatically once its groups are healthy on other drives; if they cannot be, run `holdfast admin revive`"
 )

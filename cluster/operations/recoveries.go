@@ -93,7 +93,7 @@ func (cs *clusterState) addKeptProblems(l *health.List) {
 			"To erase the replicas, run `holdfast admin metadata erase " + short + " " + keptCode(d) + "`"
 		replicas := pluralize(len(d.Kept), "metadata replica")
 		if slices.ContainsFunc(d.Kept, func(k raftgroup.KeptReplica) bool { return k.Quarantined }) {
-			l.Add(health.MetadataQuarantined, subject, remedy,
+			l.Add(health.MetadataQuarantined, subject, `If that is the history you need, see "When a missing drive returns" in docs/recover/lost-drives.md. `+remedy,
 				"%s has quarantined %s of another history, so it deletes no shards and accepts no new replicas of those groups", name, replicas)
 		} else {
 			l.Add(health.CleanupNeeded, subject, remedy, "%s keeps %s that a recovery replaced", name, replicas)

@@ -46,7 +46,7 @@ type response struct {
 
 // onStorageAppend handles a request from Raft to persist entries, hard state or a snapshot. If only
 // the commit index has changed, it writes nothing, which saves an fdatasync. The commit index is
-// then written with the next record, and can be recovered after a restart.
+// then written with the next record, or by storeCommitIndex.
 func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 	if r.installing {
 		r.queuedAppends = append(r.queuedAppends, msg)
@@ -61,6 +61,19 @@ func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 		return
 	}
 	l.writeStorageMessage(r, msg, nil)
+}
+
+// storeCommitIndex writes the commit index of r if it has advanced. It is called once per heartbeat
+// interval. Raft does not need the index, but without it, a quorum that was restored from an older
+// snapshot would silently overwrite the last entries.
+func (l *loop) storeCommitIndex(r *replica) {
+	if r.hard.Commit <= r.persisted.Commit || r.installing {
+		return
+	}
+	b, seq := l.currentBatch(), r.lastSeq
+	urgent := b.urgent || !r.config.IsStandby(r.id)
+	l.writeSection(r, &raftlog.Section{Flags: raftlog.HasHard, Group: r.group, RaftID: r.id, Hard: r.hard}, nil)
+	b.urgent, r.lastSeq = urgent, seq // no response has to wait for this write
 }
 
 // writeStorageMessage adds a storage message to the current batch, or to several batches if the

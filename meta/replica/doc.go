@@ -26,7 +26,8 @@
 //  3. A message that depends on a record is sent only when the record is durable. The log's
 //     goroutine sends messages for other drives. Messages for the drive's own replicas go through
 //     the inbox.
-//  4. A change to the commit index alone is not written until the next record. After a restart, the
+//  4. A change to the commit index alone is written at most once per heartbeat interval.
+//     After a restart, the
 //     commit index is at least the applied index, and the leader supplies the current value.
 //  5. The effects of an entry and the applied index are written in the same KV transaction. A
 //     transaction holds as many entries as fit, from any group. Proposers get their results only

@@ -142,6 +142,32 @@ func TestErasedReplicaIsRebuilt(t *testing.T) {
 	})
 }
 
+// No later write makes the newer replica store the commit index of the only write that was lost.
+func TestLossOfLastWriteIsDetected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newCustomSim(t, 1, 3, 1, 3, 1, func(s *sim) {
+			allowLosses(s)
+			s.drives[0].KV.AutoFlush = 1000
+		})
+		s.putKeys(1, 5)
+		s.waitEqual(1)
+		synctest.Wait()
+		for _, d := range s.drives[1:] {
+			d.KV.Flush(t.Context(), d.KV.Begin(false).Version())
+		}
+		restore1, restore2 := s.drives[1].Snapshot(), s.drives[2].Snapshot()
+		s.put("between")
+		time.Sleep(2 * time.Second)
+		s.restartOnly()
+		restore1()
+		restore2()
+		s.restartOnly(1, 2)
+		s.put("after")
+		s.start(0)
+		s.expectQuarantined(0)
+	})
+}
+
 // The rebuild of a replica must not delete the part of another history that has survived.
 func TestDamagedReplicaOfAnotherHistoryIsQuarantined(t *testing.T) {
 	for _, lost := range []string{"log", "state"} {

@@ -2,8 +2,12 @@ package disk
 
 import (
 	"slices"
+	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	"holdfast/meta/history"
+	"holdfast/proto/metapb"
 )
 
 // Relation describes whether the entries of one copy of a group lead up to those of another copy.
@@ -138,4 +142,42 @@ func (l *raftLog) belongsTo(state *history.History) bool {
 		!slices.ContainsFunc(l.spans(), func(h history.History) bool {
 			return h.Last.Term != 0 && (history.Diverged(&h, state) || history.Generation(h.Last.Term) != history.Generation(state.Last.Term))
 		})
+}
+
+// MarkLapsed marks the copies that follow a recovery which was put aside; see history.HasLapsed.
+func MarkLapsed(all []*Replica) {
+	historyOf := func(r *Replica) history.History {
+		h := history.History{Last: r.Tip()}
+		for _, span := range r.spans {
+			if len(span.Recoveries) > len(h.Recoveries) {
+				h.Lineage = span.Lineage
+			}
+		}
+		return h
+	}
+	if !slices.ContainsFunc(all, func(r *Replica) bool { return r.LastRecovery().ID != "" }) {
+		return
+	}
+	var uses []history.Use
+	for _, r := range all {
+		if r.Origin == Live && r.HasBaseState {
+			uses = append(uses, history.Use{Group: r.Group, History: historyOf(r), LastChange: r.lastChange()})
+		}
+	}
+	for _, r := range all {
+		r.Lapsed = history.HasLapsed(new(historyOf(r)), uses)
+	}
+}
+
+// lastChange returns the time of the last command in the log that changes an object or group 0.
+func (r *Replica) lastChange() time.Time {
+	var ms int64
+	_ = r.Commands(0, func(_ uint64, command []byte) error { // Damage reports an unreadable log
+		var c metapb.Command
+		if proto.Unmarshal(command, &c) == nil && (r.Group == 0 || c.Key != "") {
+			ms = max(ms, c.NowMs)
+		}
+		return nil
+	})
+	return time.UnixMilli(ms)
 }

@@ -61,6 +61,8 @@ type Replica struct {
 	Path  string
 	Taken time.Time
 	Kept  bool
+	// Lapsed is set by MarkLapsed.
+	Lapsed bool
 	// HasBaseState is true if the replica has records, or if its log goes back to the creation of
 	// the group. Otherwise the replica has only commands.
 	HasBaseState bool

@@ -81,9 +81,13 @@ func (d *Drive) Restart() {
 	d.failed = nil
 }
 
-// Snapshot copies the contents of a crashed drive. The returned function restores them, and also
-// requires a crashed drive.
+// Snapshot copies the contents of a drive whose KV has crashed or is flushed. The returned function
+// restores them, and requires a crashed drive.
 func (d *Drive) Snapshot() (restore func()) {
+	d.KV.mu.Lock()
+	defer d.KV.mu.Unlock()
+	d.Disk.mu.Lock()
+	defer d.Disk.mu.Unlock()
 	values, version := map[string][]memVersion{}, d.KV.flushed
 	for key, versions := range d.KV.values {
 		values[key] = slices.Clone(versions)
