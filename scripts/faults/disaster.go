@@ -200,6 +200,9 @@ func (d *disasterTest) testQuorumLoss(ctx context.Context) error {
 	if err := d.verifyVersions(ctx, lost); err != nil {
 		return err
 	}
+	if err := f.acknowledgeRecovery(ctx); err != nil {
+		return err
+	}
 	if _, err := d.listLostVersions(ctx, "--give-up", id); err != nil {
 		return err
 	}
@@ -236,6 +239,19 @@ func (f *fleet) reviveMetadata(ctx context.Context, missingDrives int) (string, 
 		return "", errors.Join(fmt.Errorf("revive did not recover all groups: %+v", l), err)
 	}
 	return id, nil
+}
+
+// acknowledgeRecovery checks that the status reports a recovery, and acknowledges it.
+func (f *fleet) acknowledgeRecovery(ctx context.Context) error {
+	s, err := f.status(ctx)
+	if err != nil {
+		return err
+	}
+	if s.RecoveryCode == "" {
+		return fmt.Errorf("the status does not report the recovery (problems: %v)", s.Trouble)
+	}
+	_, err = f.runAdmin(ctx, "metadata", "acknowledge", s.RecoveryCode)
+	return err
 }
 
 // listLostVersions returns the set of versions listed by "holdfast admin lost".

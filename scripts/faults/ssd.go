@@ -207,6 +207,9 @@ func (t *ssdTest) destroyMetadataDrives(ctx context.Context) error {
 		return fmt.Errorf("revive: %w", err)
 	}
 	t.page.RecordCheck("%d nodes, revive: %s", len(f.members), summary)
+	if err := f.acknowledgeRecovery(ctx); err != nil {
+		return err
+	}
 	return t.verifyLedger(ctx, "all metadata drives are lost")
 }
 
