@@ -191,7 +191,8 @@ func (r *historyRun) startNodes(slots []*slot) {
 func (r *historyRun) rollBack() {
 	present := slices.DeleteFunc(slices.Clone(r.slots), isAbsent)
 	chosen, startFirst := randomSubset(r.cluster, present, len(present)), len(r.nodes) > 1 && r.rand.IntN(2) == 0
-	for _, s := range present {
+	// The chosen drives stop first. Otherwise a change could depend on them while another node is down.
+	for _, s := range slices.Concat(chosen, present) {
 		if startFirst || slices.Contains(chosen, s) {
 			r.halt(s.node)
 		}

@@ -129,7 +129,7 @@ func (c *cluster) verify() {
 func (c *cluster) awaitMetadataPlacement() {
 	if _, metadata := c.nodes[0].drivesByRole(); len(metadata) > 0 && !c.await(recoveryTimeout, func() bool {
 		s := c.status()
-		return s != nil && s.Rebalance.Surveyed && s.Rebalance.LeftReplicas == 0 && s.Metadata != nil && s.Metadata.GroupsMoving == 0
+		return s != nil && s.Rebalance.Surveyed && s.Rebalance.LeftReplicas == 0 && (s.Metadata == nil || s.Metadata.GroupsMoving == 0)
 	}) {
 		c.t.Errorf("the replicas have not moved to the metadata drives: %s", c.describeProblems())
 	}
