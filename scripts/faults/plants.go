@@ -167,7 +167,7 @@ var plantedBugs = []plantedBug{
 	{"histories that fork within a past term count as one", "meta/history/history.go", "return e.Index > end.Index", "return false", "./meta/history", "TestVerdictsAgreeWithEntries"},
 	{"histories yield to a replica without a quorum", "meta/history/verdict.go", " || !peer.Active", "", "./meta/history", "TestForkIsDecidedByQuorum"},
 	{"histories use the same terms", "meta/replica/election.go", "1, rand.Uint64())", "1, 0*rand.Uint64())", "./meta/replica", "TestReplicaOfAnotherHistoryIsQuarantined"},
-	{"histories are not compared when a message arrives", "meta/replica/admission.go", "if !own.Matches(m.Stamp) {", "if false && !own.Matches(m.Stamp) {", "./meta/replica", "TestReplicaOfAnotherHistoryIsQuarantined"},
+	{"histories are not compared when a message arrives", "meta/history/verdict.go", " || h.Excludes(s.Last):", ":", "./meta/history", "TestVerdictsAgreeWithEntries"},
 	{"histories that yield are not kept", "meta/replica/kept.go", "return last.Index <= 1 ||", "return true ||", "./meta/replica", "TestAbandonedReplicasAreKeptOnlyIfTheyHaveChanges"},
 	{"histories that went back in time win elections", "meta/replica/election.go", "return committed.Index > r.history.Last.Index &&", "return false &&", "./meta/replica", "TestRestoredQuorumDoesNotOutvoteNewerReplica"},
 	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
