@@ -193,17 +193,20 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup, recover
 		readFailed := slices.ContainsFunc(now.sources, func(s replica.Source) bool {
 			return s.Key() == failed.Key() && (s.Error != "" || s.FailedReads > failed.FailedReads)
 		})
+		// A busy node can miss a query or a request. A second request for the same source is safe.
+		mayRetry := searches < maxSearches && !readFailed && (lastErr == nil || kind.Is(lastErr, kind.Unavailable))
 		switch {
 		case g == nil:
 			return nil
-		// After any other error the outcome is unknown, and a second rollback could split the group.
-		case lastErr != nil && !readFailed:
-			return lastErr
-		case len(now.Unsearched) > 0 && g.Restore == nil && searches < maxSearches: // a drive is busy
+		case mayRetry && (g.planKey() != confirmed.planKey() || lastErr != nil && g.Restore.Source.Key() != failed.Key()):
 			if err := wait.Sleep(ctx, pollInterval); err != nil {
 				return err
 			}
 			continue
+		case mayRetry:
+		// After any other error the outcome is unknown, and a second rollback could split the group.
+		case lastErr != nil && !readFailed:
+			return lastErr
 		case g.planKey() != confirmed.planKey():
 			return cmp.Or(lastErr, fmt.Errorf("group %d: the available drives or copies have changed", g.Number))
 		case slices.Contains(tried, g.Restore.Source.Key()):

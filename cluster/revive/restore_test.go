@@ -75,6 +75,10 @@ func (f *fakeSources) Restore(_ context.Context, request replica.RestoreRequest)
 	case "unreadable":
 		f.sources[0].FailedReads++
 		return errors.New(path)
+	case "busy":
+		if len(f.tried) == 1 {
+			return replica.ErrOverloaded
+		}
 	case "disconnected":
 		return errors.New(path)
 	case "slow":
@@ -97,6 +101,7 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 		{"unreadable", 50, false, "unreadable valid"},
 		{"unreadable", 40, false, "unreadable"},
 		{"disconnected", 50, false, "disconnected"},
+		{"busy", 50, false, "busy busy"},
 		{"slow", 50, false, "slow"},
 		{"intact", 50, true, ""},
 	} {
@@ -115,7 +120,7 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 			}
 			time.Sleep(2 * time.Hour)
 			report, _ = r.FindLosses(t.Context())
-			restored := slices.Contains(f.tried, "valid")
+			restored := slices.Contains(f.tried, "valid") || c.first == "busy"
 			if strings.Join(f.tried, " ") != c.want || (report.RestoreError == "") != (restored || c.unsearched) {
 				t.Errorf("%+v: tried %v, report %+v", c, f.tried, report)
 			}

@@ -348,7 +348,7 @@ func (r *Reviver) describeDrive(d id.Drive) MissingDrive {
 // these groups have leaders. code must match a confirmation code of the current LossReport. If the
 // result has Restoring set, the recovery continues in the background.
 func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) {
-	lost, err := r.FindLosses(ctx)
+	lost, err := r.findConfirmedLosses(ctx, code)
 	if err != nil || lost.Restoring {
 		return lost, err
 	}
@@ -368,7 +368,7 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	if err := wait.Sleep(ctx, electionTimeout); err != nil {
 		return nil, err
 	}
-	current, err := r.FindLosses(ctx)
+	current, err := r.findConfirmedLosses(ctx, code)
 	if err != nil {
 		return nil, err
 	}
@@ -384,6 +384,17 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	return r.startRestore(ctx, current)
 }
 
+// findConfirmedLosses is like FindLosses, but repeats the query for a few seconds while the report does
+// not match code, because a busy node can miss one query.
+func (r *Reviver) findConfirmedLosses(ctx context.Context, code string) (*LossReport, error) {
+	for end := time.Now().Add(electionTimeout / 2); ; {
+		l, err := r.FindLosses(ctx)
+		if err != nil || l.Restoring || l.Code == "" || code == l.Code || code == l.SetAsideCode || time.Now().After(end) || wait.Sleep(ctx, pollInterval) != nil {
+			return l, err
+		}
+	}
+}
+
 var errOldNodes = kind.New(kind.InvalidArgument, "some nodes run release 0.5.0 or older, which cannot read the record of a recovery; upgrade all surviving nodes first")
 
 var errNoElection = errors.New("leader elections have not finished")
@@ -392,9 +403,8 @@ var errDamagedDrives = kind.New(kind.InvalidArgument, "drives with damaged metad
 
 var errCodeMismatch = kind.New(kind.InvalidArgument, "the confirmation code does not match the drives that are missing now; run \"holdfast admin revive\" without --confirm to get a new code")
 
-// verifyPlanUnchanged fails if a group's recovery plan
-// has changed since it was shown to the operator. In that case a drive may have come back with
-// newer data.
+// verifyPlanUnchanged fails if a group's recovery plan has changed since it was shown to the operator.
+// In that case a drive may have come back with newer data.
 func verifyPlanUnchanged(shown, current []LostGroup) error {
 	for i := range current {
 		if !slices.ContainsFunc(shown, func(g LostGroup) bool { return g.planKey() == current[i].planKey() }) {

@@ -87,6 +87,25 @@ func (l *loop) announceRecovery(r *replica) {
 	}
 }
 
+// abandonedContactTicks is how long after the start of its drive a leader contacts abandoned drives.
+// It allows for the time until their addresses are known.
+const abandonedContactTicks = 300
+
+// contactAbandonedDrives makes a recovered leader compare histories with the drives that it abandoned.
+// They may have been recovered too, and the two sides would then exchange no Raft messages.
+func (l *loop) contactAbandonedDrives(r *replica) {
+	if !r.isLeader() || l.tick > abandonedContactTicks {
+		return
+	}
+	for _, recovery := range r.history.Recoveries {
+		for _, d := range recovery.Abandoned {
+			if l.claims[claimKey{r.group, d}].claim == nil {
+				l.sendClaim(r.group, d, ClaimRequest)
+			}
+		}
+	}
+}
+
 // finishOldRecovery converts a quorum that a release up to 0.5.0 has forced. There, r voted on behalf
 // of the lost members until they were replaced. If the group still depends on those votes, nothing
 // can have been committed without r, so it becomes the only voter without any loss.
