@@ -169,7 +169,7 @@ var plantedBugs = []plantedBug{
 	{"histories use the same terms", "meta/replica/election.go", "1, rand.Uint64())", "1, 0*rand.Uint64())", "./meta/replica", "TestReplicaOfAnotherHistoryIsQuarantined"},
 	{"histories are not compared when a message arrives", "meta/history/verdict.go", " || h.Excludes(s.Last):", ":", "./meta/history", "TestVerdictsAgreeWithEntries"},
 	{"histories that yield are not kept", "meta/replica/kept.go", "return last.Index <= 1 ||", "return true ||", "./meta/replica", "TestAbandonedReplicasAreKeptOnlyIfTheyHaveChanges"},
-	{"histories that went back in time win elections", "meta/replica/election.go", "return committed.Index > r.history.Last.Index &&", "return false &&", "./meta/replica", "TestRestoredQuorumDoesNotOutvoteNewerReplica"},
+	{"histories that went back in time win elections", "meta/replica/election.go", "return committed.Index > r.history.Last.Index &&", "return false &&", "./meta/replica", "TestRestoredVoterDoesNotLeadBehindStandby"},
 	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
 }
