@@ -14,10 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"holdfast/internal/id"
-	"holdfast/meta"
 	"holdfast/object"
-	"holdfast/proto/metapb"
 )
 
 var historySeeds = flag.Uint64("history-seeds", 3, "number of seeds of TestHistoriesNeverMix")
@@ -51,7 +48,6 @@ func TestHistoriesNeverMix(t *testing.T) {
 // historyRun is the state of one seed of TestHistoriesNeverMix.
 type historyRun struct {
 	*cluster
-	bucketID  id.Bucket
 	slots     []*slot
 	snapshots []snapshot
 	objects   []*trackedObject
@@ -84,9 +80,7 @@ type snapshot struct {
 }
 
 func newHistoryRun(c *cluster) *historyRun {
-	a, err := c.anyServer().Metadata.Query(c.t.Context(), meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetBucket_{GetBucket_: &metapb.GetBucket{Name: bucket}}})
-	c.must(err)
-	r := &historyRun{cluster: c, bucketID: id.Bucket(a.Buckets[0].Id), inspector: newAuditor(c), healthy: true}
+	r := &historyRun{cluster: c, inspector: newAuditor(c), healthy: true}
 	for _, n := range c.nodes {
 		for _, name := range n.data {
 			r.slots = append(r.slots, &slot{node: n, name: name})

@@ -33,7 +33,7 @@ import (
 //   - It may disappear only if a rollback has overwritten the last copy of its metadata or too many of
 //     its shards, or if the operator has rescued it and erased the other histories.
 //
-// The last write of each group is not tracked; see persistCommit.
+// No snapshot is taken within commitDelay of a write.
 //
 // A status with full redundancy requires that all shards exist, and that the replicas of each group
 // are identical. Unless it also has a warning, no object may need a rescue.
@@ -54,6 +54,9 @@ const (
 	sizeStep = 16
 	// maxInlineSize is the size of the largest object without shards.
 	maxInlineSize = 8 << 10
+	// commitDelay is how long replicas may take to store that an entry is committed. Until then, a
+	// restored quorum may discard the entry (see docs/decisions/forced-quorum-recovery.md).
+	commitDelay = 2 * time.Second
 	// shortTimeout limits the requests that often fail, because simulated time costs CPU time.
 	shortTimeout = 3 * time.Second
 )
@@ -77,7 +80,7 @@ func (r *historyRun) writeObjects(owed obligation) {
 	send := func(o *trackedObject, request func(*object.Engine) error) {
 		engine := r.engine(r.rand.IntN(len(r.nodes)))
 		requests.Go(func() {
-			if o.owed = mayLose; request(engine) != nil || r.persistCommit(ctx, engine, o) != nil {
+			if o.owed = mayLose; request(engine) != nil {
 				r.ledger.failed.Add(1)
 				return
 			}
@@ -101,20 +104,7 @@ func (r *historyRun) writeObjects(owed obligation) {
 	}
 	requests.Wait()
 	r.logEvent("objects %d to %d are written; %d requests failed", first, len(r.objects)-1, r.ledger.failed.Load()-failed)
-	time.Sleep(r.randomDuration(shortTimeout))
-}
-
-// persistCommit writes another key of the object's group, with which the replicas store their commit
-// index. Until then, a restored quorum may discard the object's entry like an unacknowledged one (see
-// docs/decisions/forced-quorum-recovery.md).
-func (r *historyRun) persistCommit(ctx context.Context, e *object.Engine, o *trackedObject) error {
-	group := meta.GroupForKey(meta.DefaultGroups, r.bucketID, o.key)
-	for i := 0; ; i++ {
-		if key := fmt.Sprint("next", i); meta.GroupForKey(meta.DefaultGroups, r.bucketID, key) == group {
-			_, err := e.Put(ctx, object.PutRequest{Bucket: bucket, Key: key, Body: bytes.NewReader(nil)})
-			return err
-		}
-	}
+	time.Sleep(commitDelay + r.randomDuration(time.Second))
 }
 
 func (o *trackedObject) delete(ctx context.Context, e *object.Engine) error {
