@@ -55,7 +55,9 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	}
 	unknown := replicas[disk.UnknownGroup]
 	delete(replicas, disk.UnknownGroup)
-	disk.MarkLapsed(slices.Concat(slices.Collect(maps.Values(replicas))...))
+	if !slices.ContainsFunc(drives, (*disk.Drive).IsClustered) {
+		disk.MarkLapsed(slices.Concat(slices.Collect(maps.Values(replicas))...))
+	}
 	for _, r := range unknown {
 		if s, err := history.NewSystem(r); err == nil && (s.Cluster != nil || len(s.Buckets) > 0) {
 			replicas[systemGroup] = append(replicas[systemGroup], r)

@@ -198,7 +198,8 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup, recover
 		switch {
 		case g == nil:
 			return nil
-		case mayRetry && (g.planKey() != confirmed.planKey() || lastErr != nil && g.Restore.Source.Key() != failed.Key()):
+		case len(now.Unsearched) > 0 && g.Restore == nil && searches < maxSearches,
+			mayRetry && (g.planKey() != confirmed.planKey() || lastErr != nil && g.Restore.Source.Key() != failed.Key()):
 			if err := wait.Sleep(ctx, pollInterval); err != nil {
 				return err
 			}
@@ -219,6 +220,7 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup, recover
 		}
 		r.cfg.Logger.Warn("cannot restore a metadata group from a stored copy", "group", g.Number, "path", s.Path, "error", err)
 		tried, failed, lastErr = append(tried, s.Key()), s, fmt.Errorf("group %d: %w", g.Number, err)
+		_ = wait.Sleep(ctx, pollInterval) // FindLosses checks the context
 	}
 }
 

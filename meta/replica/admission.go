@@ -162,7 +162,9 @@ func (l *loop) admit(r *replica, m *Message) bool {
 				last = peerClaim{tick: l.tick}
 				l.sendClaim(m.Group, m.From, ClaimRequest)
 			}
-			last.held = new(*m)
+			if m.staged == nil { // the loop deletes the data of an unused snapshot
+				last.held = new(*m)
+			}
 			l.claims[key] = last
 			return false
 		}

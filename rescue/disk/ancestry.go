@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -144,7 +145,14 @@ func (l *raftLog) belongsTo(state *history.History) bool {
 		})
 }
 
-// MarkLapsed marks the copies that follow a recovery which was put aside; see history.HasLapsed.
+// IsClustered reports whether the drive has been used by a cluster node, and not only by a single server.
+func (d *Drive) IsClustered() bool {
+	_, err := d.fs.Stat(filepath.Join(d.Path, "node.json"))
+	return err == nil
+}
+
+// MarkLapsed marks the copies of a single server that follow a recovery which was put aside; see
+// history.HasLapsed.
 func MarkLapsed(all []*Replica) {
 	historyOf := func(r *Replica) history.History {
 		h := history.History{Last: r.Tip()}
