@@ -35,12 +35,12 @@ func (s *DriveSet) UsesRoles() bool {
 // FollowsScheme reports whether DesiredReplicaCounts determines the size of g. Otherwise the group
 // keeps its number of voters. A recovery reduces that number to one.
 func (s *DriveSet) FollowsScheme(g *raftgroup.GroupStatus) bool {
-	return s.UsesRoles() || len(g.Recoveries) > 0
+	return s.UsesRoles() || g.WasRecovered()
 }
 
 // IsRegrowing reports whether g has been recovered, and has fewer voters than it should have.
 func (s *DriveSet) IsRegrowing(g *raftgroup.GroupStatus) bool {
-	if len(g.Recoveries) == 0 {
+	if !g.WasRecovered() {
 		return false
 	}
 	want, _ := s.DesiredReplicaCounts()

@@ -60,6 +60,12 @@ func (m *MemberStatus) Healthy() bool {
 	return m.Active && !m.Lost && !m.Restoring && (!m.Uninformed || m.Reconfiguring)
 }
 
+// WasRecovered reports whether the leader's history includes a recovery. A recovery by a release up to
+// 0.5.0 has no record, and shows only in the term.
+func (g *GroupStatus) WasRecovered() bool {
+	return len(g.Recoveries) > 0 || history.Generation(g.Term) > 0
+}
+
 // Redundant reports whether the group has a leader and all its voters are healthy. Unlike Stable,
 // it stays true while a healthy replica is being moved.
 func (g *GroupStatus) Redundant() bool {

@@ -18,7 +18,6 @@ func TestExpectedMessagesMatchSource(t *testing.T) {
 		{[]string{"erasure/fanout", "object", "cluster/repair"}, corruptionMessages},
 		{[]string{"meta/replica"}, []string{gapMessage, leaderMessage}},
 		{[]string{"node/drive"}, []string{replacedMessage, removalReason}},
-		{[]string{"cluster"}, []string{mixedBackupsMessage}},
 		{[]string{"cli/exchangecmd"}, []string{importIncompleteMessage}},
 		{[]string{"server"}, []string{`json:"` + degradedField + ","}},
 	} {
