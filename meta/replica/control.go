@@ -16,7 +16,8 @@ type Control struct {
 	// Reason, in a RemovalCheckReply, explains why the group needs the replica on Drive. It is
 	// empty if the replica can be removed.
 	Reason string
-	// Index and Term, in a StateOffer, identify the last entry that the sender has applied.
+	// Index and Term, in a StateOffer, identify the last entry that the sender has applied. In a
+	// ReplicaLost, Index is the highest raft ID that the drive rejects, which another history may have used.
 	Index, Term uint64
 	// Claim is set in a ClaimRequest and a ClaimReport, which are addressed to a drive and have no raft IDs.
 	Claim *history.Claim

@@ -15,10 +15,11 @@ import (
 // groupView is a copy of a leader's information about its group.
 type groupView struct {
 	raftgroup.GroupStatus
-	config    *raftgroup.Config
-	announced bool                   // see loop.announceMembership
-	progress  uint64                 // see replica.learnerProgress
-	contacts  map[uint64]peerContact // includes a learner only once it has responded
+	config     *raftgroup.Config
+	announced  bool                   // see loop.announceMembership
+	progress   uint64                 // see replica.learnerProgress
+	contacts   map[uint64]peerContact // includes a learner only once it has responded
+	nextRaftID uint64
 }
 
 // maxPromotionLag is the maximum number of entries by which a learner may lag when it is promoted.
@@ -71,7 +72,7 @@ func (l *loop) leaderView(r *replica) *groupView {
 	v := &groupView{raftgroup.GroupStatus{
 		Group: r.group, Leader: l.drive.ID, LeaderRaftID: r.id, Term: r.hard.Term, Commit: r.hard.Commit, Last: r.st.Last(),
 		Joint: r.config.IsJoint(), Recoveries: r.config.Lineage.Recoveries,
-	}, r.config, !r.membership.unannounced, r.learnerProgress(), maps.Clone(r.contacts)}
+	}, r.config, !r.membership.unannounced, r.learnerProgress(), maps.Clone(r.contacts), max(r.config.Next, r.foreignRaftID+1)}
 	r.node.WithProgress(func(raftID uint64, _ raft.ProgressType, p tracker.Progress) {
 		v.Members = append(v.Members, l.memberStatus(r, raftID, &p))
 	})

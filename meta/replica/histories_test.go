@@ -391,3 +391,18 @@ func TestNewerReplicaWinsAfterOutdatedElection(t *testing.T) {
 		s.waitEqual(1)
 	})
 }
+
+// A recovery that no longer runs has created a learner with a much higher raft ID on the drive.
+func TestDriveUsedByAnotherHistoryAcceptsNewReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newHistorySim(t, 1, 4, 3)
+		s.putKeys(1, 5)
+		free := s.findFreeDrive(1)
+		heartbeat := &pb.Message{Type: pb.MsgHeartbeat.Enum(), From: new(uint64(1)), To: new(uint64(1 << 40)), Term: new(uint64(1 << 26))}
+		s.host(s.hostIndex(free)).Deliver([]replica.Message{{Group: 1, From: free, To: free, Learner: true, Raft: heartbeat}})
+		time.Sleep(time.Second)
+		s.restartOnly(0, 1, 2, 3)
+		s.grow(4)
+		s.waitEqual(1)
+	})
+}

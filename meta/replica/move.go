@@ -165,7 +165,7 @@ func (h *Host) moveStep(ctx context.Context, v *groupView, from, to id.Drive) (d
 		if h.driveLoop(to) == nil && h.cfg.Transport == nil {
 			return false, fmt.Errorf("replica: drive %s not found on this host", to)
 		}
-		return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeAddLearnerNode, c.Next), raftgroup.EncodeAddedMember(c.Next, to))
+		return false, h.commitConfChange(ctx, group, singleChange(pb.ConfChangeAddLearnerNode, v.nextRaftID), raftgroup.EncodeAddedMember(v.nextRaftID, to))
 	case !v.isCaughtUp(learner) || v.member(learner).Uninformed:
 		return false, nil
 	case v.LeaderRaftID == old && len(c.Conf.Voters) > 1:

@@ -64,7 +64,7 @@ func (l *loop) isActive(r *replica, raftID uint64) bool {
 func (r *replica) onReplicaLost(m *Message) {
 	from := m.Control.From
 	if r.isLeader() && r.config.Members[from] == m.From {
-		r.reportedLost[from] = true
+		r.reportedLost[from], r.foreignRaftID = true, max(r.foreignRaftID, m.Control.Index)
 	}
 }
 
@@ -83,7 +83,7 @@ func (l *loop) replyReplicaLost(m *Message) {
 	to := m.Raft.GetTo()
 	acknowledged := m.Raft.GetType() == pb.MsgHeartbeat && m.Raft.GetCommit() > 0
 	if l.halted[m.Group].raftID >= to || l.tombstones[m.Group].RaftID >= to || !m.Learner || acknowledged || l.isQuarantined(m.Group) {
-		l.send(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: &Control{Kind: ReplicaLost, From: to, To: m.Raft.GetFrom()}})
+		l.send(Message{Group: m.Group, From: l.drive.ID, To: m.From, Control: &Control{Kind: ReplicaLost, From: to, To: m.Raft.GetFrom(), Index: l.tombstones[m.Group].RaftID}})
 	}
 }
 

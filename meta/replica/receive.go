@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 
+	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -26,6 +27,10 @@ func (l *loop) onMessage(m *Message) {
 // onRaftMessage handles an admitted Raft message. r is the group's running replica, or nil.
 func (l *loop) onRaftMessage(r *replica, m *Message) {
 	to := m.Raft.GetTo()
+	if r != nil && r.id > to && m.Learner && r.st.Last() == 0 && !r.installing && l.tick-r.leaderContactTick > learnerTimeoutTicks && r.lead == raft.None {
+		l.dropReplica(r, "empty, and unused by its own history")
+		r = nil
+	}
 	if r == nil || r.id < to {
 		if r = l.createLearner(m, r); r == nil {
 			l.replyReplicaLost(m)

@@ -63,6 +63,7 @@ type replica struct {
 	leaderSince       uint64 // tick at which the replica became leader
 	heartbeatsAligned bool   // whether alignHeartbeats has run in this term
 	reportedLost      map[uint64]bool
+	foreignRaftID     uint64            // highest raft ID that a ReplicaLost has reported as used
 	awaitingState     map[uint64]uint64 // members without state, and the tick at which each report expires
 	probes            *probeHistory
 	pendingCommit     pendingCommit       // leader only

@@ -59,7 +59,7 @@ func (h *Host) advanceNonVoter(v *groupView, drive id.Drive, role Role) (done bo
 	case learner == 0 && role == NoRole:
 		return true
 	case learner == 0:
-		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, c.Next, raftgroup.EncodeAddedMember(c.Next, drive), role)
+		h.proposeRoleChange(v, pb.ConfChangeAddLearnerNode, v.nextRaftID, raftgroup.EncodeAddedMember(v.nextRaftID, drive), role)
 	case role == NoRole || v.member(learner).Lost:
 		h.proposeRoleChange(v, pb.ConfChangeRemoveNode, learner, nil, NoRole)
 	case role == Standby && !c.IsStandby(learner):

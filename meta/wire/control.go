@@ -62,7 +62,9 @@ func controlToRaft(c *replica.Control) (*pb.Message, error) {
 			m.Context[id.Size] = claimRequestMarker
 		}
 	case replica.ReplicaLost:
-		m.Type = pb.MsgUnreachable.Enum()
+		if m.Type = pb.MsgUnreachable.Enum(); c.Index != 0 {
+			m.Index = new(c.Index)
+		}
 	case replica.RemovalCheckRequest:
 		m.Type, m.Context = pb.MsgUnreachable.Enum(), c.Drive[:]
 	case replica.RemovalCheckReply:
@@ -91,7 +93,7 @@ func controlFromRaft(m *pb.Message) (*replica.Control, error) {
 		case m.GetReject():
 			c.Kind, c.Index, c.Term = replica.StateOffer, m.GetIndex(), m.GetLogTerm()
 		case len(text) == 0:
-			c.Kind = replica.ReplicaLost
+			c.Kind, c.Index = replica.ReplicaLost, m.GetIndex()
 		case len(text) < id.Size:
 			return nil, fmt.Errorf("%w: drive ID is too short: %d bytes", errMalformedFrame, len(text))
 		case len(text) == id.Size:
