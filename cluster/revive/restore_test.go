@@ -63,6 +63,8 @@ type fakeSources struct {
 }
 
 func (f *fakeSources) Sources(context.Context) []replica.DriveSources {
+	f.mu.Lock()
+	defer f.mu.Unlock()
 	return []replica.DriveSources{{Drive: id.Drive{1}, Sources: f.sources}, {Damaged: f.damaged}}
 }
 
@@ -148,7 +150,9 @@ func TestRecoveryDoesNotGiveUpOnDamagedDrive(t *testing.T) {
 			}()
 			time.Sleep(delay)
 			synctest.Wait()
+			f.mu.Lock()
 			f.damaged = "d2/badger is damaged"
+			f.mu.Unlock()
 			if err := <-result; !errors.Is(err, errDamagedDrives) || len(f.tried) > 0 {
 				t.Errorf("after %s: Revive = %v, restored %v", delay, err, f.tried)
 			}

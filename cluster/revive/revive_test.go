@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -25,13 +26,16 @@ type fakeGroups struct {
 }
 
 func (g *fakeGroups) Status(context.Context) raftgroup.Status {
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	if g.statusCalls++; g.change != nil {
 		g.change(g.statusCalls)
 	}
-	for i := range g.status.Drives {
-		g.status.Drives[i].Histories = !g.oldRelease
+	s := raftgroup.Status{Groups: slices.Clone(g.status.Groups), Drives: slices.Clone(g.status.Drives)}
+	for i := range s.Drives {
+		s.Drives[i].Histories = !g.oldRelease
 	}
-	return g.status
+	return s
 }
 
 func (g *fakeGroups) Restore(_ context.Context, request replica.RestoreRequest) error {

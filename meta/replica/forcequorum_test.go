@@ -108,10 +108,6 @@ func (s *sim) forceQuorum(group uint32, abandonSurvivors bool) {
 	}
 }
 
-func (s *sim) missingInGroup(group uint32) []replica.MissingReplica {
-	return slices.DeleteFunc(s.missingReplicas(), func(m replica.MissingReplica) bool { return m.Group != group })
-}
-
 // findFreeDrive returns a drive on a running host that has no replica of the group.
 func (s *sim) findFreeDrive(group uint32) id.Drive {
 	members := s.host(s.waitForLeader(group)).Status(s.t.Context()).Groups[group].Members

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -88,6 +89,7 @@ func (c *census) open(ctx context.Context, cfg Config) error {
 	}
 	wg.Wait()
 	groups := replica.Config{Groups: cfg.Groups, Apply: fsm.Apply, Answer: fsm.Answer, Logger: cfg.Logger}
+	groups.RandomTerms = func() bool { return false } // an older release may open the drives again
 	for _, d := range all {
 		if d != nil {
 			c.drives[d.ID()] = d
@@ -146,6 +148,10 @@ func (c *census) convergenceProblem(ctx context.Context) string {
 	for _, g := range c.host.Status(ctx).Groups {
 		if g.Leader.IsZero() {
 			return fmt.Sprintf("group %d has no leader", g.Group)
+		}
+		// A new leader appends a second entry to announce the membership.
+		if slices.ContainsFunc(g.Members, func(m raftgroup.MemberStatus) bool { return m.Drive == g.Leader && m.Uninformed }) {
+			return fmt.Sprintf("the leader of group %d has not announced the membership", g.Group)
 		}
 		for _, r := range g.Replicas {
 			if r.Applied < g.Last && r.Failed == "" && isMember(g, r.RaftID) {
