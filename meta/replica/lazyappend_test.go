@@ -77,12 +77,12 @@ func TestFollowersApplyManyEntriesInOneTransaction(t *testing.T) {
 		const writes = 100
 		start := time.Now()
 		s.putKeys(1, writes)
-		beats := uint64(time.Since(start)/(500*time.Millisecond)) + 1
 		time.Sleep(time.Second)
+		beats := uint64(time.Since(start)/(500*time.Millisecond)) + 1
 		lead := s.waitForLeader(1)
 		for i := range s.hosts {
 			took := version(i) - before[i]
-			if i == lead && took < writes || i != lead && (took == 0 || took > 2*beats) {
+			if i == lead && took < writes || i != lead && (took == 0 || took > beats) {
 				t.Errorf("host %d, led from %d, applied %d commands in %d transactions within %d heartbeats", i, lead, writes, took, beats)
 			}
 		}
