@@ -116,7 +116,7 @@ func (l *loop) observeCommit(r *replica, committed history.EntryID) bool {
 }
 
 // discountOutdatedTerms returns the vote request in m. An outdated quorum may have elected a leader before
-// it learned of a newer replica, and the empty entry of that term would keep the newer replica from
+// it detected a newer replica, and the empty entry of that term would keep the newer replica from
 // winning. If such entries are the only obstacle, the result is a copy that Raft accepts.
 func (r *replica) discountOutdatedTerms(m *Message) *pb.Message {
 	if !r.outdated || !r.lacks(m.Stamp.Last) {
