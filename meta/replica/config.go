@@ -23,6 +23,8 @@ type DriveHandle struct {
 	KV raftstate.KV
 	// Archive, if set, provides the backups and the set-aside databases on the drive.
 	Archive Archive
+	// LiveCopy, if set, provides the fields LiveCopy and HeldSince of DriveSources.
+	LiveCopy func() (heldSince time.Time, isLiveCopy bool)
 	// OpenLog opens the drive's raft log and replays every record.
 	OpenLog func(replay raftlog.Replay) (raftlog.Log, error)
 	// SaveSummary, if set, is called with a summary of the raft log after the log is closed.

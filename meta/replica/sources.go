@@ -86,6 +86,10 @@ func (s *Source) Key() string { return fmt.Sprintln(s.Kind, s.Group, s.Drive, s.
 type DriveSources struct {
 	Drive   id.Drive
 	Sources []Source
+	// LiveCopy is set if the drive was copied from a running server, and has not been in service since.
+	// If the copy was taken during a backup hold, the hold's backups are not older than HeldSince.
+	LiveCopy  bool      `json:",omitempty"`
+	HeldSince time.Time `json:",omitzero"`
 	// The remaining fields are set instead for one of Config.DamagedDrives. Damaged describes the damage,
 	// Location is the drive's node and path, and Online is set if the drive still serves its intact data.
 	Damaged  string `json:",omitempty"`
@@ -141,7 +145,11 @@ func (h *Host) Sources(ctx context.Context) (found []DriveSources) {
 				mu.Lock()
 				defer mu.Unlock()
 				if result.Err == nil {
-					found = append(found, DriveSources{Drive: drive, Sources: result.Val.([]Source)})
+					d := DriveSources{Drive: drive, Sources: result.Val.([]Source)}
+					if l.drive.LiveCopy != nil {
+						d.HeldSince, d.LiveCopy = l.drive.LiveCopy()
+					}
+					found = append(found, d)
 				}
 			case <-ctx.Done():
 			}
