@@ -162,6 +162,7 @@ func (f *faultFixture) injectFaults(indexes []int, faults []driveFault) (restore
 		}
 		dir := filepath.Join(base, fmt.Sprint("d", i))
 		must(f.t, os.CopyFS(dir, os.DirFS(f.dirs[i])))
+		must(f.t, os.Remove(filepath.Join(dir, drive.OriginName))) // the faults must hit an original
 		if faults[n].files != nil {
 			faults[n].files(f.t, f, i, dir)
 		}

@@ -105,7 +105,7 @@ func TestAddedDriveRecoversFromFullDisk(t *testing.T) {
 	if err := os.CopyFS(killed, os.DirFS(old.Status().Path)); err != nil {
 		t.Fatal(err)
 	}
-	if err := old.Close(); err != nil {
+	if err := errors.Join(old.Close(), os.Remove(filepath.Join(killed, drive.OriginName))); err != nil {
 		t.Fatal(err)
 	}
 	s.drives = nil

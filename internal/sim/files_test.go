@@ -12,6 +12,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+
+	"holdfast/node/drive"
 )
 
 // copyTree copies a directory. It preserves holes, because log files are mostly sparse.
@@ -23,6 +25,9 @@ func copyTree(from, to string) error {
 		target := filepath.Join(to, path[len(from):])
 		if e.IsDir() {
 			return os.MkdirAll(target, 0o700)
+		}
+		if e.Name() == drive.OriginName { // a snapshot of a disk cannot be recognized as a copy
+			return nil
 		}
 		return copyFile(path, target)
 	})

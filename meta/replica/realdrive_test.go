@@ -17,6 +17,7 @@ import (
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/vfstest"
 	"holdfast/meta"
+	"holdfast/node/drive"
 	"holdfast/proto/metapb"
 )
 
@@ -60,6 +61,9 @@ func copyTree(t testing.TB, from, to string) {
 		target := filepath.Join(to, rel)
 		if d.IsDir() {
 			return os.MkdirAll(target, 0o700)
+		}
+		if d.Name() == drive.OriginName { // the result must not be recognized as a copy
+			return nil
 		}
 		in, err := os.Open(path)
 		if errors.Is(err, fs.ErrNotExist) {

@@ -82,9 +82,8 @@ func (d *Drive) close() error {
 	}
 	errs := d.closeComponents()
 	if errors.Join(errs...) == nil && d.Failed() == nil {
-		if err := d.writeFile(cleanName, d.buildShutdownMarker().encode()); err != nil {
-			errs = append(errs, err)
-		}
+		stopped := d.updateOrigin(func(o *origin) { o.Running, o.HeldSince = false, time.Time{} })
+		errs = append(errs, stopped, d.writeFile(cleanName, d.buildShutdownMarker().encode()))
 	}
 	return errors.Join(append(errs, d.lock.Close())...)
 }

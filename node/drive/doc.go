@@ -16,6 +16,10 @@
 //	               end      the end of the Raft log: segment u64 | offset u64 | checksum u64
 //	               summary  the summary of the Raft log
 //	               checksum u64, the XXH3-64 of all preceding bytes
+//	origin.json  JSON, replaced at each start and shutdown: the inode number, birth time and change
+//	             time of this file itself ("file"), which differ in a copy; "running"; the start of a
+//	             backup hold ("held_since"); the logs that have segments ("logs"); and, until a copy of
+//	             a running drive is in service, "copied" and "copy_held_since". The file is optional.
 //	shards/      the shard log: small shards, and one record per large shard
 //	blobs/       one file per large shard
 //	raft/        the Raft log of the group replicas on this drive
@@ -23,6 +27,7 @@
 //	             MANIFEST is replaced atomically. It holds one record in Badger's format, with the
 //	             extra protobuf field 1000 set to 1. Only releases up to 0.4.0 create the files DAMAGED
 //	             (the database is not reopened) and MANIFEST-FAILED (the next open removes the last update).
+//	             MANIFEST.history is optional, and holds the recent manifests, oldest first.
 //	lost-shards  exists once part of the shard log has been lost. It is empty until a scrub has identified
 //	             the lost shards, and then holds SEGMENT:OFFSET, the end of the last lost range scrubbed.
 //	read-errors  JSON: the locations of recent failed reads, each with the time of its first failure
@@ -112,7 +117,8 @@
 // every two seconds, and goes offline if it was deleted, replaced or unmounted (presence.go).
 //
 // A failed read is not evidence of corruption (damage.go). Even confirmed damage permits setting
-// aside a database or Raft log only with proof that it is dispensable (quarantine.go).
+// aside a database or Raft log only with proof that it is dispensable (quarantine.go). The exception
+// is the first Open of a copy of a running drive (livecopy.go).
 //
 // Low free space is not a failure. When free space falls below Config.ReserveBytes, the drive
 // rejects new shards with kind.Full but still serves reads and deletes, whose log and Badger writes

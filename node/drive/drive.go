@@ -174,6 +174,7 @@ type Drive struct {
 	identity Identity
 	lock     io.Closer
 	presence dirIdentity
+	origin   originFile
 	clean    bool // whether the previous shutdown was clean
 	fresh    bool // whether Open created a new database, or resumed the rebuild of its index
 
@@ -288,18 +289,7 @@ func (d *Drive) open(ctx context.Context) error {
 	if err := d.checkSpaceForOpen(); err != nil {
 		return err
 	}
-	if err := d.consumeShutdownMarker(); err != nil {
-		return err
-	}
-	if !d.clean {
-		if err := d.dropUnsyncedPages(); err != nil {
-			return err
-		}
-	}
-	if err := d.openBadger(ctx); err != nil {
-		return err
-	}
-	if err := d.openShards(ctx); err != nil {
+	if err := d.openContents(ctx); err != nil {
 		return err
 	}
 	d.gc.start()
@@ -332,13 +322,8 @@ func (d *Drive) consumeShutdownMarker() error {
 		return nil
 	}
 	d.clean = err == nil // an unreadable marker only costs a replay
-	if err = d.cfg.FS.Remove(path); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err == nil {
-		err = d.cfg.FS.SyncDir(d.cfg.Path)
-	}
-	if err != nil {
-		return fmt.Errorf("drive: remove clean shutdown marker in %s: %w", d.cfg.Path, err)
+	if err := d.removeDurably(cleanName); err != nil {
+		return err
 	}
 	d.lastShutdown = decodeShutdownMarker(b)
 	d.deferred.sweepPending.Store(d.lastShutdown.sweepPending)

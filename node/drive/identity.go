@@ -133,7 +133,7 @@ func IsAllowedBeforeFormat(name string) bool {
 	case "generated.secret", "generated.secret.new":
 	case vfs.ProbeName, NodeDirName:
 	case "certs": // the container image keeps certificates in /data/certs, and /data may be the drive
-	case startFileName, startFileName + ".new": // left if the drive was removed while the server was recording its start
+	case startFileName, startFileName + ".new", OriginName, OriginName + ".new": // left if the drive was removed while the server was recording its start
 	default:
 		return isSystemEntry(name)
 	}
@@ -172,10 +172,9 @@ func (d *Drive) format() (Identity, error) {
 			return Identity{}, fmt.Errorf("%w: %s is not empty (found %s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
 	}
-	// Remove any start.json left by an earlier drive. It would make the new drive look as if it had
-	// been restored from a backup. Writing drive.json also makes the removal durable.
-	if err := d.cfg.FS.Remove(filepath.Join(d.cfg.Path, startFileName)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Identity{}, fmt.Errorf("drive: format %s: %w", d.cfg.Path, err)
+	// The files of an earlier drive would make the new drive look as if it had been restored from a backup.
+	if err := errors.Join(d.removeDurably(startFileName), d.removeDurably(OriginName)); err != nil {
+		return Identity{}, err
 	}
 	driveID := d.cfg.ID
 	if driveID.IsZero() {

@@ -48,7 +48,7 @@ func copyDrive(t testing.TB, from, to string, include func(path string) bool) {
 		if e.IsDir() {
 			return os.MkdirAll(to+rel, 0o700)
 		}
-		if !include(rel) {
+		if !include(rel) || e.Name() == OriginName {
 			return nil
 		}
 		return copySparse(path, to+rel)

@@ -31,9 +31,7 @@ type Damage struct {
 	ReplayLog func(replay func(pos log.Pos, kind uint8, payload []byte) error) error
 }
 
-// setAside renames the database or the Raft log, so that an empty one can take its place. It is the
-// only function that does so. It requires the approval of Config.CheckDispensable, and never
-// overwrites a directory that was set aside earlier.
+// setAside calls renameAside for a damaged database or Raft log, if Config.CheckDispensable approves.
 func (d *Drive) setAside(ctx context.Context, name string, cause error) error {
 	dir, damage := d.path(name), Damage{Drive: d.ID(), Path: d.cfg.Path}
 	if name == badgerName {
@@ -42,24 +40,37 @@ func (d *Drive) setAside(ctx context.Context, name string, cause error) error {
 	if err := d.cfg.CheckDispensable(ctx, damage); err != nil {
 		return fmt.Errorf("%s is damaged but was kept, because %w (%w): %w", dir, ErrIndispensable, err, cause)
 	}
+	aside, err := d.renameAside(name)
+	if aside != "" {
+		d.log.Error("damaged metadata was set aside; rebuilding it", "to", aside, "error", cause)
+	}
+	return err
+}
+
+// renameAside renames the database or the Raft log, so that an empty one can take its place. It never
+// overwrites a directory that was set aside earlier, and returns the new path once it exists.
+func (d *Drive) renameAside(name string) (string, error) {
+	dir := d.path(name)
 	aside := dir + quarantineSuffix
 	for n := 2; ; n++ {
 		if _, err := d.cfg.FS.Stat(aside); errors.Is(err, fs.ErrNotExist) {
 			break
 		} else if err != nil {
-			return fmt.Errorf("drive: quarantine %s: %w", dir, err)
+			return "", fmt.Errorf("drive: quarantine %s: %w", dir, err)
 		}
 		aside = dir + quarantineSuffix + "." + strconv.Itoa(n)
 	}
 	if err := d.cfg.FS.Rename(dir, aside); err != nil {
-		return fmt.Errorf("drive: quarantine %s: %w", dir, err)
+		return "", fmt.Errorf("drive: quarantine %s: %w", dir, err)
 	}
 	d.repaired.Store(true)
-	d.log.Error("damaged metadata was set aside; rebuilding it", "to", aside, "error", cause)
 	if err := d.cfg.FS.SyncDir(d.cfg.Path); err != nil {
-		return fmt.Errorf("drive: sync %s: %w", d.cfg.Path, err)
+		return aside, fmt.Errorf("drive: sync %s: %w", d.cfg.Path, err)
 	}
-	return nil
+	if name == raftName {
+		return aside, log.CreateSuccessor(d.raftConfig(), aside)
+	}
+	return aside, nil
 }
 
 // replayRaftLog replays the Raft log and closes it again. The log must not be open.

@@ -176,7 +176,7 @@ func (d *Drive) dropMissingSegments() {
 	})
 	if len(lost) > 0 {
 		d.recordShardLoss()
-		d.log.Error("shard log files are missing; affected shards will be rebuilt from other drives", "segments", lost)
+		d.log.Error("shard log files are missing; affected shards will be rebuilt from other drives", "segments", lost, "hint", missingLogsCause)
 	}
 }
 

@@ -73,6 +73,7 @@ const (
 	entryVersion = 1
 	entryLen     = 64
 	stateLen     = 32
+	keyPrefix    = "s"
 	entryPrefix  = "se"
 	statsPrefix  = "sg"
 	stateKey     = "sp"

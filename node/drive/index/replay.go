@@ -1,9 +1,13 @@
 package index
 
 import (
+	"cmp"
+	"context"
 	"fmt"
+	"slices"
 
 	"holdfast/node"
+	"holdfast/node/drive/kv"
 	"holdfast/node/drive/log"
 )
 
@@ -90,4 +94,28 @@ func (idx *Index) isValidCopy(copied, existing *Entry) bool {
 		return existing != nil && existing.Origin == copied.Origin
 	}
 	return !r.isDeleted(copied) && (existing == nil || !copied.Origin.Less(existing.Origin))
+}
+
+// Clear deletes the index from db, so that the next Open rebuilds it, and reports whether it deleted
+// any key. The index must not be open, and is invalid until all of the deletions are durable.
+func Clear(ctx context.Context, db *kv.DB) (cleared bool, err error) {
+	snapshot := db.Begin(false)
+	defer snapshot.Discard()
+	it := snapshot.Iterate([]byte(keyPrefix))
+	defer it.Close()
+	for it.Seek([]byte(keyPrefix)); it.Valid() && err == nil; cleared = true {
+		txn := db.Begin(true)
+		for n := min(maxTxnKeys, db.Badger().MaxBatchCount()/2); n > 0 && it.Valid() && err == nil; n-- {
+			err = txn.Delete(slices.Clone(it.Item().Key()))
+			it.Next()
+		}
+		if err = cmp.Or(err, ctx.Err()); err == nil {
+			err = txn.Commit()
+		}
+		txn.Discard()
+	}
+	if err = cmp.Or(err, snapshot.Err()); err != nil {
+		return cleared, fmt.Errorf("index: clear: %w", err)
+	}
+	return cleared, nil
 }

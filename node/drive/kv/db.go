@@ -61,6 +61,7 @@ type DB struct {
 	levels  []badgerLevel
 	dirInfo fs.FileInfo // identifies the directory
 	realDir string      // its absolute path without symbolic links
+	history manifestHistory
 	failure atomic.Pointer[error]
 
 	refreshing sleepLock

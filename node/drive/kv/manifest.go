@@ -144,7 +144,11 @@ func (d *DB) saveLayout(layout []tableLevel) error {
 	for _, p := range layout {
 		levels[p.id] = p.level
 	}
-	return writeManifest(dir, levels)
+	if err := writeManifest(dir, levels); err != nil {
+		return err
+	}
+	d.history.add(dir, levels)
+	return nil
 }
 
 // RestoreManifest rewrites the manifest from memory if the file on the disk is damaged or missing.

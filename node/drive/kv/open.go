@@ -76,6 +76,7 @@ func (d *DB) openBadger(found *foundTables) error {
 		return err
 	}
 	found.removeUnused()
+	d.history.add(found.dir, found.levels)
 	o := d.cfg.Options.WithLogger(d.cfg.Compactions).WithNumCompactors(0).
 		WithNumLevelZeroTablesStall(math.MaxInt32) // DB.commit stalls writes instead
 	err := catchFaults(found.dir, func() (err error) {

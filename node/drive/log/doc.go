@@ -30,6 +30,12 @@
 //	last segment    head | data | … | [mark] | unused space
 //	head payload    version u32 | zeros (4) | previous segment u64 | end offset of that segment u64
 //
+// A Raft log can also have a file named first. Segments with a lower number than the one in this file
+// are left over from an earlier copy of the drive, and are deleted. An invalid file is ignored.
+//
+//	first           segment number, 20 decimal digits | space | XXH3-64, 16 hex digits | newline
+//	                the checksum covers the log's identity, a space and the number without leading zeros
+//
 // # Torn writes and corruption
 //
 // Records are written in batches. A batch is acknowledged after its fdatasync, and only then is the

@@ -179,6 +179,7 @@ func openLog(cfg Config, findEnd func(*Log) error) (*Log, error) {
 		return nil, err
 	}
 	l.updateUnused()
+	l.recordFirst()
 	go l.run()
 	return l, nil
 }

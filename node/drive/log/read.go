@@ -137,6 +137,7 @@ func readFull(read readFunc, s *segment, dst []byte, off int64) error {
 
 // RemoveBefore durably deletes the sealed segments whose numbers are lower than the given one.
 func (l *Log) RemoveBefore(segment uint64) error {
+	defer l.recordFirst()
 	return l.remove(0, segment)
 }
 

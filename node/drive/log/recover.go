@@ -37,7 +37,7 @@ type recovery struct {
 // after the last record.
 func (l *Log) recover(startPos Pos, replay func(Pos, uint8, []byte) error) error {
 	r := &recovery{Log: l, from: startPos, replay: replay}
-	if err := r.listSegments(); err != nil {
+	if err := r.listCurrentSegments(); err != nil {
 		return err
 	}
 	start, err := r.firstSegmentIndex()

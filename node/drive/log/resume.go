@@ -36,7 +36,7 @@ func Resume(cfg Config, end Tail) (*Log, error) {
 
 func (l *Log) resumeAt(end Tail) error {
 	r := &recovery{Log: l, chain: checksumChain{end.Sum, true}}
-	if err := r.listSegments(); err != nil {
+	if err := r.listCurrentSegments(); err != nil {
 		return err
 	}
 	if len(r.ids) == 0 || r.ids[len(r.ids)-1] != end.At.Segment {

@@ -20,7 +20,7 @@ func (l *Log) Verify(ctx context.Context, pace vfs.Pacer) error {
 	}
 	var c checksumChain
 	for _, info := range l.Segments() {
-		last, err := l.verifySegment(ctx, info, c, pace)
+		last, _, err := l.verifySegment(ctx, info, c, pace)
 		switch {
 		case errors.Is(err, ErrNoSegment): // the segment was removed after it was listed
 			c = checksumChain{}
@@ -76,44 +76,44 @@ func (ss *segmentSet) isFileDeleted(id uint64) bool {
 	return ss.find(id) != nil && ss.isFileMissing(id)
 }
 
-// verifySegment verifies the synced part of a segment and returns the updated checksum chain. A
-// sealed segment must have an end record.
-func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksumChain, pace vfs.Pacer) (checksumChain, error) {
+// verifySegment verifies the synced part of a segment and returns the updated checksum chain and the
+// end of the valid records. A sealed segment must have an end record.
+func (l *Log) verifySegment(ctx context.Context, info SegmentInfo, chain checksumChain, pace vfs.Pacer) (_ checksumChain, off int64, err error) {
 	s, done, err := l.openScanner(info.ID)
 	if err != nil {
-		return chain, err
+		return chain, off, err
 	}
 	defer done()
 	s.size = info.Bytes
 	s.lookahead = vfs.Lookahead{File: s.file, End: s.size, Pace: pace}
-	for off := int64(0); off < info.Bytes; {
+	for off < info.Bytes {
 		if ctx.Err() != nil {
-			return chain, ctx.Err()
+			return chain, off, ctx.Err()
 		}
 		p := Pos{info.ID, off}
 		h, payload, err := s.readRecord(off)
 		if err != nil {
-			return chain, err
+			return chain, off, err
 		}
 		if chain.known && h.prevSum != chain.sum {
-			return chain, fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
+			return chain, off, fmt.Errorf("%w: checksum chain broken at %s", ErrCorrupt, p)
 		}
 		if (h.form == formHead) != (off == 0) || h.form == formMark {
-			return chain, fmt.Errorf("%w: unexpected record type %d at %s", ErrCorrupt, h.form, p)
+			return chain, off, fmt.Errorf("%w: unexpected record type %d at %s", ErrCorrupt, h.form, p)
 		}
 		if h.form == formHead {
 			if _, err := decodeHeadInfo(payload); err != nil {
-				return chain, err
+				return chain, off, err
 			}
 		}
 		chain = checksumChain{h.sum, true}
 		off += h.size()
 		if h.form == formEnd {
-			return chain, nil
+			return chain, off, nil
 		}
 	}
 	if info.Sealed {
-		return chain, fmt.Errorf("%w: sealed segment %d has no end record", ErrCorrupt, info.ID)
+		return chain, off, fmt.Errorf("%w: sealed segment %d has no end record", ErrCorrupt, info.ID)
 	}
-	return chain, nil
+	return chain, off, nil
 }

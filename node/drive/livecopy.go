@@ -1,0 +1,133 @@
+package drive
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"time"
+
+	"holdfast/node/drive/index"
+	"holdfast/node/drive/kv"
+	"holdfast/node/drive/log"
+)
+
+// A live copy is a file-by-file copy of a running drive. Each of its files is from a different
+// moment, so it can be inconsistent in ways that a crash cannot cause. The first Open repairs it; see
+// docs/decisions/live-copies.md.
+
+// missingLogsCause is the usual reason why log segments are missing.
+const missingLogsCause = `a backup or cleanup job probably excluded or deleted "*.log", but these files hold objects and metadata`
+
+// flushPollInterval is how often the repair of a live copy checks whether its new index is durable.
+const flushPollInterval = 20 * time.Millisecond
+
+// openContents opens the database and the shards, and repairs them if the drive is a live copy.
+func (d *Drive) openContents(ctx context.Context) error {
+	was, isCopy, err := d.loadOrigin()
+	if err != nil {
+		return err
+	}
+	if d.lacksAllLogs(&was) {
+		if isCopy {
+			return fmt.Errorf("drive: %s has no log files in %s/ and %s/: %s. Restore a complete copy. To continue without them, delete %s and run `holdfast admin revive`",
+				d.cfg.Path, shardsName, raftName, missingLogsCause, d.path(OriginName))
+		}
+		d.log.Error("the drive has no log files: " + missingLogsCause)
+	}
+	if err := d.consumeShutdownMarker(); err != nil {
+		return err
+	}
+	if isCopy && was.Running {
+		return d.openLiveCopy(ctx, was.HeldSince)
+	}
+	if isCopy { // it may have blob files that the original has deleted
+		d.deferred.sweepPending.Store(true)
+	}
+	if !d.clean {
+		if err := d.dropUnsyncedPages(); err != nil {
+			return err
+		}
+	}
+	if err := d.openBadger(ctx); err != nil {
+		return err
+	}
+	if err := d.openShards(ctx); err != nil {
+		return err
+	}
+	return d.updateOrigin(func(o *origin) { o.Running, o.HeldSince = true, time.Time{} })
+}
+
+// lacksAllLogs reports whether the drive has no log segments, although it has the directory of a log
+// that had some and is needed.
+func (d *Drive) lacksAllLogs(was *origin) (lacks bool) {
+	for _, name := range []string{raftName, shardsName} {
+		last, err := log.LastSegment(d.cfg.FS, d.path(name))
+		if last > 0 {
+			return false
+		}
+		lacks = lacks || err == nil && slices.Contains(was.Logs, name) && (name == shardsName || was.HeldSince.IsZero())
+	}
+	return lacks
+}
+
+// openLiveCopy repairs and opens a live copy. If it is interrupted, the next Open repeats it.
+func (d *Drive) openLiveCopy(ctx context.Context, heldSince time.Time) error {
+	d.log.Warn("the drive was copied from a running server; rebuilding its shard index", "backup_hold", !heldSince.IsZero())
+	d.clean, d.lastShutdown = false, shutdownMarker{} // the marker can only be left over from an earlier copy
+	for name, repair := range map[string]func() error{
+		badgerName: func() error { return kv.RewindManifest(ctx, d.path(badgerName)) },
+		raftName:   func() error { return log.RepairCopy(d.raftConfig()) },
+	} {
+		_, err := d.cfg.FS.Stat(d.path(name))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		reason := errors.New("it can reference shards that were written after the backup began")
+		if heldSince.IsZero() {
+			if reason = repair(); reason == nil {
+				continue
+			} else if !IsDamage(reason) {
+				return fmt.Errorf("drive: repair the copy of %s: %w", d.path(name), reason)
+			}
+		}
+		aside, err := d.renameAside(name)
+		if err != nil {
+			return err
+		}
+		d.log.Warn("copied metadata was set aside", "to", aside, "reason", reason)
+	}
+	if err := d.openBadger(ctx); err != nil {
+		return err
+	}
+	if err := d.rebuildIndex(ctx); err != nil {
+		return err
+	}
+	return d.updateOrigin(func(o *origin) {
+		if !o.Copied || !heldSince.IsZero() {
+			o.CopyHeldSince = heldSince
+		}
+		o.Copied, o.HeldSince = true, time.Time{}
+	})
+}
+
+// rebuildIndex is like openShards, but durably discards the index, which can reference records that
+// were not copied. It also requests a scrub.
+func (d *Drive) rebuildIndex(ctx context.Context) error {
+	hadIndex, err := index.Clear(ctx, d.db)
+	if err != nil {
+		return err
+	}
+	if cleared := d.Version(); hadIndex {
+		err = d.db.FillMemtable()
+		for err == nil && d.FlushedVersion() < cleared {
+			err = errors.Join(d.Failed(), sleep(ctx, flushPollInterval))
+		}
+	}
+	if d.recordShardLoss(); err != nil || d.Failed() != nil {
+		return errors.Join(err, d.Failed())
+	}
+	d.fresh = true
+	return d.openShards(ctx)
+}

@@ -1,0 +1,166 @@
+package drive
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"holdfast/internal/vfs"
+)
+
+const (
+	// OriginName is the name of the file that distinguishes a drive from a file-by-file copy of it.
+	OriginName     = "origin.json"
+	maxOriginBytes = 4 << 10
+	// maxOriginWriteTime is the longest expected time between the creation of the origin file and its
+	// last change.
+	maxOriginWriteTime = 5 * time.Second
+)
+
+// origin is the content of the origin file.
+type origin struct {
+	// File identifies the origin file itself. A copy of the file has a different identity.
+	File    fileIdentity `json:"file"`
+	Running bool         `json:"running"`
+	// HeldSince is set during a backup hold; see MarkHeld.
+	HeldSince time.Time `json:"held_since,omitzero"`
+	// Logs lists the directories that have log segments.
+	Logs []string `json:"logs,omitempty"`
+	// Copied is set from the repair of a live copy until MarkInService. CopyHeldSince is the HeldSince
+	// of the original.
+	Copied        bool      `json:"copied,omitempty"`
+	CopyHeldSince time.Time `json:"copy_held_since,omitzero"`
+}
+
+// fileIdentity holds the attributes that no program can copy. Times are in Unix nanoseconds. A field
+// is 0 if it is unknown.
+type fileIdentity struct {
+	Inode   uint64 `json:"inode"`
+	Born    int64  `json:"born"`
+	Changed int64  `json:"changed"`
+}
+
+// isCopyOf reports whether f is a different file from original. It requires two signs, because some
+// file systems renumber inodes or emulate birth times, and chown updates the change time.
+func (f fileIdentity) isCopyOf(original fileIdentity) bool {
+	if f.Inode == 0 || original.Inode == 0 {
+		return false
+	}
+	renumbered, changed := f.Inode != original.Inode, time.Duration(f.Changed-original.Changed).Abs() > maxOriginWriteTime
+	if f.Born == 0 || original.Born == 0 {
+		return renumbered && changed
+	}
+	return f.Born != original.Born && (renumbered || changed)
+}
+
+// originFile holds the current content of the origin file.
+type originFile struct {
+	writing sync.Mutex
+	atomic.Pointer[origin]
+}
+
+// loadOrigin reads the origin file, and reports whether the drive has been copied since the file was
+// written. A drive whose file is missing or invalid counts as an original.
+func (d *Drive) loadOrigin() (o origin, isCopy bool, err error) {
+	b, err := vfs.ReadFile(d.cfg.FS, d.path(OriginName), maxOriginBytes)
+	if isTransientError(err) {
+		return o, false, fmt.Errorf("drive: read %s: %w", d.path(OriginName), err)
+	}
+	if json.Unmarshal(b, &o) != nil {
+		o = origin{}
+	}
+	d.origin.Store(&o)
+	return o, identifyFile(d.path(OriginName)).isCopyOf(o.File), nil
+}
+
+// updateOrigin durably replaces the origin file. If that fails, it removes the outdated file.
+func (d *Drive) updateOrigin(change func(*origin)) error {
+	d.origin.writing.Lock()
+	defer d.origin.writing.Unlock()
+	o := *d.origin.Load()
+	change(&o)
+	o.Logs = d.logsWithSegments()
+	err := d.writeOrigin(o)
+	if err != nil {
+		if err := d.removeDurably(OriginName); err != nil {
+			return err
+		}
+	}
+	if d.origin.Store(&o); err == nil || vfs.IsFull(err) && o.HeldSince.IsZero() { // a full drive must still open
+		return nil
+	}
+	return fmt.Errorf("drive: write %s: %w", d.path(OriginName), err)
+}
+
+func (d *Drive) writeOrigin(o origin) error {
+	next := d.path(OriginName + ".new") // writeFile fills and renames this file
+	f, err := d.cfg.FS.OpenFile(next, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o600)
+	if err != nil {
+		return err
+	}
+	o.File = identifyFile(next)
+	b, err := json.Marshal(o)
+	if err = errors.Join(err, f.Close()); err != nil {
+		return err
+	}
+	return d.writeFile(OriginName, b)
+}
+
+// removeDurably removes a file from the drive's directory, if it exists.
+func (d *Drive) removeDurably(name string) error {
+	err := d.cfg.FS.Remove(d.path(name))
+	if err == nil {
+		err = d.cfg.FS.SyncDir(d.cfg.Path)
+	}
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("drive: remove %s: %w", d.path(name), err)
+	}
+	return nil
+}
+
+// logsWithSegments returns the names of the open logs that are not empty. For a Raft log that is not
+// open, it keeps the recorded result.
+func (d *Drive) logsWithSegments() (names []string) {
+	d.raftMu.Lock()
+	defer d.raftMu.Unlock()
+	if d.raft != nil && !d.raft.End().IsZero() || d.raft == nil && slices.Contains(d.origin.Load().Logs, raftName) {
+		names = append(names, raftName)
+	}
+	if !d.shard.End().IsZero() {
+		names = append(names, shardsName)
+	}
+	return names
+}
+
+// MarkHeld records that every group has a metadata backup that is not older than since, and that the
+// drive keeps the shards that these backups reference. A copy of the drive then resumes from the
+// backups. The zero time removes the mark, and so does closing or opening the drive.
+func (d *Drive) MarkHeld(since time.Time) error {
+	return d.inOwnDirectory(func() error {
+		return d.classifyError(d.updateOrigin(func(o *origin) { o.HeldSince = since }))
+	})
+}
+
+// LiveCopy reports whether the drive was copied from a running server, and has not been in service
+// since. heldSince is the time passed to MarkHeld on the original, if any.
+func (d *Drive) LiveCopy() (heldSince time.Time, isLiveCopy bool) {
+	o := d.origin.Load()
+	return o.CopyHeldSince, o.Copied
+}
+
+// MarkInService records that the drive's server has become ready. The drive then no longer counts as
+// a live copy.
+func (d *Drive) MarkInService() error {
+	if o := d.origin.Load(); !o.Copied && slices.Equal(o.Logs, d.logsWithSegments()) {
+		return nil
+	}
+	return d.inOwnDirectory(func() error {
+		return d.classifyError(d.updateOrigin(func(o *origin) { o.Copied, o.CopyHeldSince = false, time.Time{} }))
+	})
+}
