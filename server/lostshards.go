@@ -23,9 +23,7 @@ const (
 // scrub of all groups can identify those shards.
 func (s *storage) drivesWithLostShards() []*drive.Drive {
 	view := s.currentView()
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(s.drives), func(d *drive.Drive) bool { return !d.HasLostShards() || view.IsRetired(d.ID()) })
+	return slices.DeleteFunc(s.listDrives(), func(d *drive.Drive) bool { return !d.HasLostShards() || view.IsRetired(d.ID()) })
 }
 
 // hasLostShards reports whether redundancy is reduced because a local drive has lost shards. It

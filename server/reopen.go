@@ -29,6 +29,7 @@ func (s *storage) startReopener(serve func(*drive.Drive), driveStatuses func() [
 	s.serve = func(d *drive.Drive) {
 		wait.Signal(s.opened)
 		serve(d)
+		s.markInService(d)
 	}
 	dataDrives := func() []node.Status { // only they count toward the shards that a write needs
 		return slices.DeleteFunc(driveStatuses(), func(st node.Status) bool { return s.currentView().IsMetadata(st.ID) })

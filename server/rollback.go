@@ -1,7 +1,6 @@
 package server
 
 import (
-	"slices"
 	"sync"
 
 	"holdfast/internal/release"
@@ -13,10 +12,7 @@ import (
 // but they fail to start if any drive has a newer format.
 func (s *server) newRollbackGuard(st *storage) func(release.Level) {
 	raiseFormats := sync.OnceFunc(func() {
-		st.mu.Lock()
-		drives := slices.Clone(st.drives)
-		st.mu.Unlock()
-		for _, d := range drives {
+		for _, d := range st.listDrives() {
 			if d.Status().Out {
 				continue
 			}

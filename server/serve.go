@@ -154,10 +154,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	if info.CA, err = s.selectCertificate(); err != nil { // the root key is known now
 		return err
 	}
-	if err := s.join(ctx); err != nil {
-		return filterStartupError(ctx, err)
-	}
-	if err := s.core.meta.WaitReady(ctx); err != nil {
+	if err := s.joinAndWaitReady(ctx); err != nil {
 		return filterStartupError(ctx, err)
 	}
 	s.cancelStartup.Store(nil)
@@ -349,6 +346,9 @@ func (s *server) registerAndStart(
 		if err := register(); err != nil {
 			return err
 		}
+	}
+	if err := retry(ctx, "a metadata quorum", s.recordLiveCopy); err != nil {
+		return err
 	}
 	s.startRestoreGuard()
 	if err := retry(ctx, "a metadata quorum", s.waitDrivesCompared); err != nil {

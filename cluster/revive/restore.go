@@ -214,7 +214,7 @@ func (r *Reviver) restoreGroup(ctx context.Context, confirmed LostGroup, recover
 			return fmt.Errorf("%w; check the disk, and repeat the command", lastErr)
 		}
 		s := g.Restore.Source
-		r.cfg.Logger.Warn("restoring a metadata group", "group", g.Number, "source", s.Kind, "drive", s.Drive, "path", s.Path, "rollback", g.Restore.Rollback)
+		r.cfg.Logger.Warn("restoring a metadata group", "group", g.Number, "source", s.Kind, "drive", s.Drive, "path", s.Path, "written", s.Time, "rollback", g.Restore.Rollback)
 		if err = r.cfg.Groups.Restore(ctx, now.newRequest(g, recovery)); err == nil {
 			return nil
 		}

@@ -1,6 +1,6 @@
 // Package revive recovers metadata groups that have permanently lost their quorum or their state. It
 // forces a quorum on a surviving replica, or restores a stored copy of the state. Recovery can lose
-// data, so it requires an operator's confirmation.
+// data, so it requires an operator's confirmation, except on a new copy of a whole running cluster.
 package revive
 
 import (
@@ -92,6 +92,7 @@ type LossReport struct {
 	setAside []string // the locations that SetAsideCode covers
 	online   []id.Drive
 	sources  []replica.Source
+	liveCopy bool // see IsLiveCopy
 }
 
 // lostGroup returns the entry of a group in l.Lost, or nil if the group is not lost.

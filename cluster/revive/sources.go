@@ -27,14 +27,13 @@ type Restore struct {
 // planRestores searches the drives for sources, and adds the best one to each lost group that
 // needs it.
 func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
-	var sources []replica.Source
 	unsearched := slices.Clone(report.online)
 	found := r.cfg.Sources.Sources(ctx)
 	if report.planSetAside(found); len(report.Lost) == 0 {
 		return
 	}
+	sources := listSources(found)
 	for _, d := range found {
-		sources = append(sources, d.Sources...)
 		unsearched = slices.DeleteFunc(unsearched, func(other id.Drive) bool { return other == d.Drive })
 	}
 	slices.SortFunc(sources, func(a, b replica.Source) int { return strings.Compare(a.Key(), b.Key()) })
@@ -44,7 +43,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 			report.Unusable = append(report.Unusable, s)
 		}
 	}
-	report.Unsearched, report.sources = unsearched, sources
+	report.Unsearched, report.sources, report.liveCopy = unsearched, sources, areLiveCopies(found)
 	for i := range report.Lost {
 		g := &report.Lost[i]
 		plan := chooseRestore(&report.status.Groups[g.Number], g.From, sources)
