@@ -19,10 +19,12 @@ func (s *storage) listDrives() []*drive.Drive {
 
 // hasLiveCopy reports whether a local drive was copied from a running server, and is not in service yet.
 func (s *storage) hasLiveCopy() bool {
-	return slices.ContainsFunc(s.listDrives(), func(d *drive.Drive) bool {
-		_, isLiveCopy := d.LiveCopy()
-		return isLiveCopy
-	})
+	return slices.ContainsFunc(s.listDrives(), isLiveCopy)
+}
+
+func isLiveCopy(d *drive.Drive) bool {
+	_, copied := d.LiveCopy()
+	return copied
 }
 
 // joinAndWaitReady calls join, and waits until all groups have leaders. If the drives were copied from

@@ -88,7 +88,8 @@ func (s *storage) tryOpenDrives(ctx context.Context, plan drivePlan, previous []
 		default:
 			drives[i], results[i] = drive.Open(ctx, config)
 		}
-		return results[i] == nil
+		// Live copies wait for each other, because the slowest one may have the newest metadata.
+		return results[i] == nil && (drives[i] == nil || !isLiveCopy(drives[i]))
 	})
 	errs := make([]error, len(dirs))
 	for i, path := range dirs {

@@ -30,11 +30,8 @@ func (s *storage) watchQuarantine(ctx context.Context) {
 
 // scanQuarantine updates s.quarantined and logs the paths that are new.
 func (s *storage) scanQuarantine() {
-	s.mu.Lock()
-	drives := slices.Clone(s.drives)
-	s.mu.Unlock()
 	var paths []string
-	for _, d := range drives {
+	for _, d := range s.listDrives() {
 		paths = append(paths, d.Quarantined()...)
 	}
 	known := s.quarantined.Swap(&paths)

@@ -11,6 +11,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/encrypt"
@@ -31,6 +32,7 @@ type restoreFixture struct {
 	fixtures  []*servertest.Fixture
 	processes []*servertest.Process
 	drives    []string
+	servers   []*servertest.Server
 	first     *servertest.Server
 	objects   map[string][]byte
 	key       encrypt.ServerSide
@@ -78,10 +80,11 @@ func (w *restoreFixture) restart(t *testing.T, damage func(drive string)) {
 }
 
 func (w *restoreFixture) waitReady(t *testing.T) {
-	w.first = withRetries(t, w.processes[0].WaitReady(t))
-	for _, p := range w.processes[1:] {
-		p.WaitReady(t)
+	w.servers = nil
+	for _, p := range w.processes {
+		w.servers = append(w.servers, p.WaitReady(t))
 	}
+	w.first = withRetries(t, w.servers[0])
 }
 
 func (w *restoreFixture) putObjects(t *testing.T, size int) {
@@ -90,6 +93,25 @@ func (w *restoreFixture) putObjects(t *testing.T, size int) {
 		w.objects[name] = servertest.Payload(size + len(w.objects))
 		w.first.Put(t, name, w.objects[name], w.key)
 	}
+}
+
+func (w *restoreFixture) putPlain(ctx context.Context, key string, body []byte) error {
+	_, err := w.first.PutObject(ctx, "bucket", key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{})
+	return err
+}
+
+// backUpMetadata waits for a backup of all groups, and returns the time of its request.
+func (w *restoreFixture) backUpMetadata(t *testing.T) time.Time {
+	var request metabackup.Request
+	callAdminJSON(t, w.first, "POST", "metadata/backup", &request)
+	waitForStatus(t, w.first, "the backup is complete", func(s operations.Status) bool {
+		done := s.Backup != nil && !s.Backup.Running && len(s.Backup.Groups) > 0
+		for i := 0; done && i < len(s.Backup.Groups); i++ {
+			done = !s.Backup.Groups[i].Last.Before(request.Time)
+		}
+		return done
+	})
+	return request.Time
 }
 
 // fetchReport reports whether the first node has returned its loss report.
@@ -147,15 +169,7 @@ func TestReviveFromBackup(t *testing.T) {
 			if len(w.drives) > 1 { // without shards, only the backups show that the drive has been used
 				w.putObjects(t, 100_000)
 			}
-			var request metabackup.Request
-			callAdminJSON(t, w.first, "POST", "metadata/backup", &request)
-			waitForStatus(t, w.first, "the backup is complete", func(s operations.Status) bool {
-				done := s.Backup != nil && !s.Backup.Running && len(s.Backup.Groups) > 0
-				for i := 0; done && i < len(s.Backup.Groups); i++ {
-					done = !s.Backup.Groups[i].Last.Before(request.Time)
-				}
-				return done
-			})
+			w.backUpMetadata(t)
 			seen := map[string]bool{}
 			w.restart(t, func(drive string) {
 				os.RemoveAll(filepath.Join(drive, "badger"))
@@ -176,10 +190,7 @@ func TestReviveFromBackup(t *testing.T) {
 func TestReviveFromSetAsideDatabases(t *testing.T) {
 	t.Parallel()
 	w := newRestoreFixture(t, 3, 1)
-	if err := aging.Age(t.Context(), func(ctx context.Context, key string, body []byte) error {
-		_, err := w.first.PutObject(ctx, "bucket", key, bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{})
-		return err
-	}, w.drives, nil); err != nil {
+	if err := aging.Age(t.Context(), w.putPlain, w.drives, nil); err != nil {
 		t.Fatal(err)
 	}
 	w.putObjects(t, 100_000)

@@ -78,19 +78,21 @@ func (l *LossReport) copyObstacle(allPresent bool) string {
 }
 
 // listSources returns the sources on the drives. If a drive was copied during a backup hold, the hold's
-// backup of a group replaces its newer databases, which can reference shards that were not copied.
+// backup of a group replaces its other sources, which can reference shards that were not copied.
 func listSources(drives []replica.DriveSources) (sources []replica.Source) {
-	newestBackup := map[uint32]time.Time{}
+	held := map[uint32]time.Time{} // the time of each group's first backup in the hold
 	for _, d := range drives {
 		for _, s := range d.Sources {
-			if s.Kind == replica.Backup && s.Error == "" && s.Time.After(newestBackup[s.Group]) {
-				newestBackup[s.Group] = s.Time
+			inHold := s.Kind == replica.Backup && s.Error == "" && !d.HeldSince.IsZero() && !s.Time.Before(d.HeldSince)
+			if first, ok := held[s.Group]; inHold && (!ok || s.Time.Before(first)) {
+				held[s.Group] = s.Time
 			}
 		}
 	}
 	for _, d := range drives {
 		for _, s := range d.Sources {
-			if s.Kind != replica.SetAsideDatabase || d.HeldSince.IsZero() || newestBackup[s.Group].Before(d.HeldSince) {
+			at, ok := held[s.Group]
+			if replaced := s.Kind == replica.SetAsideDatabase || s.Kind == replica.Backup && !s.Time.Equal(at); !ok || !replaced || d.HeldSince.IsZero() {
 				sources = append(sources, s)
 			}
 		}

@@ -18,7 +18,7 @@
 //	               checksum u64, the XXH3-64 of all preceding bytes
 //	origin.json  JSON, replaced at each start and shutdown: the inode number, birth time and change
 //	             time of this file itself ("file"), which differ in a copy; "running"; the start of a
-//	             backup hold ("held_since"); the logs that have segments ("logs"); and, until a copy of
+//	             backup hold ("held_since"); the end of each log ("logs"); and, until a copy of
 //	             a running drive is in service, "copied" and "copy_held_since". The file is optional.
 //	shards/      the shard log: small shards, and one record per large shard
 //	blobs/       one file per large shard
@@ -31,7 +31,7 @@
 //	lost-shards  exists once part of the shard log has been lost. It is empty until a scrub has identified
 //	             the lost shards, and then holds SEGMENT:OFFSET, the end of the last lost range scrubbed.
 //	read-errors  JSON: the locations of recent failed reads, each with the time of its first failure
-//	*.damaged    a damaged database or Raft log that was set aside; later ones end in .damaged.2, and so on
+//	*.damaged    a database or log segments that were set aside; later ones end in .damaged.2, and so on
 //	backup/      metadata backups
 //	probe        exists briefly while the disk is tested
 //	.holdfast/   in MinIO mode: the node's certificates, and directories that will become buckets

@@ -5,9 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
+	"path/filepath"
 	"time"
 
+	"holdfast/internal/vfs"
 	"holdfast/node/drive/index"
 	"holdfast/node/drive/kv"
 	"holdfast/node/drive/log"
@@ -20,7 +21,7 @@ import (
 // missingLogsCause is the usual reason why log segments are missing.
 const missingLogsCause = `a backup or cleanup job probably excluded or deleted "*.log", but these files hold objects and metadata`
 
-// flushPollInterval is how often the repair of a live copy checks whether its new index is durable.
+// flushPollInterval is how often flushDatabase checks its progress.
 const flushPollInterval = 20 * time.Millisecond
 
 // openContents opens the database and the shards, and repairs them if the drive is a live copy.
@@ -39,11 +40,14 @@ func (d *Drive) openContents(ctx context.Context) error {
 	if err := d.consumeShutdownMarker(); err != nil {
 		return err
 	}
-	if isCopy && was.Running {
-		return d.openLiveCopy(ctx, was.HeldSince)
-	}
-	if isCopy { // it may have blob files that the original has deleted
-		d.deferred.sweepPending.Store(true)
+	if isCopy {
+		if err := d.setAsideLaterSegments(&was); err != nil {
+			return fmt.Errorf("drive: set aside log segments that are newer than the copy: %w", err)
+		}
+		if was.Running {
+			return d.openLiveCopy(ctx, was.HeldSince)
+		}
+		d.deferred.sweepPending.Store(true) // the copy may have blob files that the original has deleted
 	}
 	if !d.clean {
 		if err := d.dropUnsyncedPages(); err != nil {
@@ -67,9 +71,47 @@ func (d *Drive) lacksAllLogs(was *origin) (lacks bool) {
 		if last > 0 {
 			return false
 		}
-		lacks = lacks || err == nil && slices.Contains(was.Logs, name) && (name == shardsName || was.HeldSince.IsZero())
+		lacks = lacks || err == nil && !was.Logs[name].IsZero() && (name == shardsName || was.HeldSince.IsZero())
 	}
 	return lacks
+}
+
+// setAsideLaterSegments moves away the segments that do not continue the copied logs. They remain if a
+// copy is restored over a newer drive, and their records would delete restored shards. It does nothing
+// unless the recorded ends of the logs are known to cover everything that the copy needs.
+func (d *Drive) setAsideLaterSegments(was *origin) error {
+	var names []string
+	if end := d.lastShutdown.raftEnd.At; !was.Running && !end.IsZero() && end == was.Logs[raftName] { // older releases update only the marker
+		names = []string{raftName, shardsName}
+	} else if !was.HeldSince.IsZero() {
+		names = []string{shardsName}
+	}
+	for _, name := range names {
+		paths, err := log.FindDetachedSegments(d.logConfig(name), was.Logs[name].Segment)
+		if err == nil && len(paths) > 0 {
+			err = d.moveFilesAside(name, paths)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// moveFilesAside moves files from the directory with the given name to a new ".damaged" directory.
+func (d *Drive) moveFilesAside(name string, paths []string) error {
+	aside, err := d.unusedAsidePath(name)
+	if err == nil {
+		err = vfs.MkdirAllSync(d.cfg.FS, aside)
+	}
+	for i := 0; err == nil && i < len(paths); i++ {
+		err = d.cfg.FS.Rename(paths[i], filepath.Join(aside, filepath.Base(paths[i])))
+	}
+	if err != nil {
+		return err
+	}
+	d.log.Warn("log segments that are newer than the copy were set aside", "to", aside, "files", len(paths))
+	return errors.Join(d.cfg.FS.SyncDir(aside), d.cfg.FS.SyncDir(d.path(name)))
 }
 
 // openLiveCopy repairs and opens a live copy. If it is interrupted, the next Open repeats it.
@@ -116,18 +158,22 @@ func (d *Drive) openLiveCopy(ctx context.Context, heldSince time.Time) error {
 // were not copied. It also requests a scrub.
 func (d *Drive) rebuildIndex(ctx context.Context) error {
 	hadIndex, err := index.Clear(ctx, d.db)
-	if err != nil {
-		return err
-	}
-	if cleared := d.Version(); hadIndex {
-		err = d.db.FillMemtable()
-		for err == nil && d.FlushedVersion() < cleared {
-			err = errors.Join(d.Failed(), sleep(ctx, flushPollInterval))
-		}
+	if err == nil && hadIndex {
+		err = d.flushDatabase(ctx)
 	}
 	if d.recordShardLoss(); err != nil || d.Failed() != nil {
 		return errors.Join(err, d.Failed())
 	}
 	d.fresh = true
 	return d.openShards(ctx)
+}
+
+// flushDatabase waits until all committed transactions are in tables.
+func (d *Drive) flushDatabase(ctx context.Context) error {
+	version := d.Version()
+	err := d.db.FillMemtable()
+	for err == nil && d.FlushedVersion() < version {
+		err = errors.Join(d.Failed(), sleep(ctx, flushPollInterval))
+	}
+	return err
 }

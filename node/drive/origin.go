@@ -5,13 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"holdfast/internal/vfs"
+	"holdfast/node/drive/log"
 )
 
 const (
@@ -30,8 +31,8 @@ type origin struct {
 	Running bool         `json:"running"`
 	// HeldSince is set during a backup hold; see MarkHeld.
 	HeldSince time.Time `json:"held_since,omitzero"`
-	// Logs lists the directories that have log segments.
-	Logs []string `json:"logs,omitempty"`
+	// Logs holds the end of each log that is not empty, by the name of its directory.
+	Logs map[string]log.Pos `json:"logs,omitempty"`
 	// Copied is set from the repair of a live copy until MarkInService. CopyHeldSince is the HeldSince
 	// of the original.
 	Copied        bool      `json:"copied,omitempty"`
@@ -85,7 +86,7 @@ func (d *Drive) updateOrigin(change func(*origin)) error {
 	defer d.origin.writing.Unlock()
 	o := *d.origin.Load()
 	change(&o)
-	o.Logs = d.logsWithSegments()
+	o.Logs = d.logEnds()
 	err := d.writeOrigin(o)
 	if err != nil {
 		if err := d.removeDurably(OriginName); err != nil {
@@ -124,18 +125,16 @@ func (d *Drive) removeDurably(name string) error {
 	return nil
 }
 
-// logsWithSegments returns the names of the open logs that are not empty. For a Raft log that is not
-// open, it keeps the recorded result.
-func (d *Drive) logsWithSegments() (names []string) {
+// logEnds returns the value for origin.Logs. For a Raft log that is not open, it keeps the recorded end.
+func (d *Drive) logEnds() map[string]log.Pos {
 	d.raftMu.Lock()
 	defer d.raftMu.Unlock()
-	if d.raft != nil && !d.raft.End().IsZero() || d.raft == nil && slices.Contains(d.origin.Load().Logs, raftName) {
-		names = append(names, raftName)
+	ends := map[string]log.Pos{shardsName: d.shard.End(), raftName: d.origin.Load().Logs[raftName]}
+	if d.raft != nil {
+		ends[raftName] = d.raft.End()
 	}
-	if !d.shard.End().IsZero() {
-		names = append(names, shardsName)
-	}
-	return names
+	maps.DeleteFunc(ends, func(_ string, end log.Pos) bool { return end.IsZero() })
+	return ends
 }
 
 // MarkHeld records that every group has a metadata backup that is not older than since, and that the
@@ -157,7 +156,7 @@ func (d *Drive) LiveCopy() (heldSince time.Time, isLiveCopy bool) {
 // MarkInService records that the drive's server has become ready. The drive then no longer counts as
 // a live copy.
 func (d *Drive) MarkInService() error {
-	if o := d.origin.Load(); !o.Copied && slices.Equal(o.Logs, d.logsWithSegments()) {
+	if o := d.origin.Load(); !o.Copied && len(o.Logs) == len(d.logEnds()) {
 		return nil
 	}
 	return d.inOwnDirectory(func() error {

@@ -50,18 +50,12 @@ func (d *Drive) setAside(ctx context.Context, name string, cause error) error {
 // renameAside renames the database or the Raft log, so that an empty one can take its place. It never
 // overwrites a directory that was set aside earlier, and returns the new path once it exists.
 func (d *Drive) renameAside(name string) (string, error) {
-	dir := d.path(name)
-	aside := dir + quarantineSuffix
-	for n := 2; ; n++ {
-		if _, err := d.cfg.FS.Stat(aside); errors.Is(err, fs.ErrNotExist) {
-			break
-		} else if err != nil {
-			return "", fmt.Errorf("drive: quarantine %s: %w", dir, err)
-		}
-		aside = dir + quarantineSuffix + "." + strconv.Itoa(n)
+	aside, err := d.unusedAsidePath(name)
+	if err == nil {
+		err = d.cfg.FS.Rename(d.path(name), aside)
 	}
-	if err := d.cfg.FS.Rename(dir, aside); err != nil {
-		return "", fmt.Errorf("drive: quarantine %s: %w", dir, err)
+	if err != nil {
+		return "", fmt.Errorf("drive: quarantine %s: %w", d.path(name), err)
 	}
 	d.repaired.Store(true)
 	if err := d.cfg.FS.SyncDir(d.cfg.Path); err != nil {
@@ -71,6 +65,19 @@ func (d *Drive) renameAside(name string) (string, error) {
 		return aside, log.CreateSuccessor(d.raftConfig(), aside)
 	}
 	return aside, nil
+}
+
+// unusedAsidePath returns the path for setting aside the directory with the given name.
+func (d *Drive) unusedAsidePath(name string) (string, error) {
+	aside := d.path(name) + quarantineSuffix
+	for n := 2; ; n++ {
+		if _, err := d.cfg.FS.Stat(aside); errors.Is(err, fs.ErrNotExist) {
+			return aside, nil
+		} else if err != nil {
+			return "", err
+		}
+		aside = d.path(name) + quarantineSuffix + "." + strconv.Itoa(n)
+	}
 }
 
 // replayRaftLog replays the Raft log and closes it again. The log must not be open.
@@ -106,7 +113,7 @@ func (d *Drive) WasRepaired() bool { return d.repaired.Load() }
 // KeptDamage returns an error if Open found the database damaged, but had to keep using it.
 func (d *Drive) KeptDamage() error { return d.keptDamage }
 
-// Quarantined returns the paths of the databases and Raft logs that were set aside. Deleting them
+// Quarantined returns the paths of the databases and logs that were set aside. Deleting them
 // is left to the operator.
 func (d *Drive) Quarantined() (paths []string) {
 	if d.Failed() != nil || d.checkHung() != nil {
@@ -114,7 +121,7 @@ func (d *Drive) Quarantined() (paths []string) {
 	}
 	entries, _ := os.ReadDir(d.cfg.Path) // watchPresence reports an unreadable directory
 	for _, e := range entries {
-		if name, _, ok := strings.Cut(e.Name(), quarantineSuffix); ok && (name == badgerName || name == raftName) {
+		if name, _, ok := strings.Cut(e.Name(), quarantineSuffix); ok && (name == badgerName || name == raftName || name == shardsName) {
 			paths = append(paths, d.path(e.Name()))
 		}
 	}

@@ -111,6 +111,26 @@ func CreateSuccessor(cfg Config, oldDir string) error {
 	return cfg.writeFirst(last+2, false)
 }
 
+// FindDetachedSegments searches the segments from the given number onward for the first one that has
+// no end record, and returns the paths of the segments after it.
+func FindDetachedSegments(cfg Config, from uint64) (paths []string, err error) {
+	cfg.AllowGaps = true
+	l, err := openLog(cfg, func(l *Log) error {
+		r := &recovery{Log: l}
+		err := r.listSegments()
+		for i := 1; i < len(r.ids) && err == nil; i++ {
+			if len(paths) > 0 || r.ids[i-1] >= from && r.lacksEndRecord(r.ids[i-1]) {
+				paths = append(paths, r.files.path(r.ids[i]))
+			}
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return paths, l.Close()
+}
+
 // writableSegments is the number of segments in a directory listing that can still receive records:
 // the active segment and the prepared one.
 const writableSegments = 2

@@ -1,0 +1,214 @@
+package drive
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"holdfast/node"
+	"holdfast/node/drive/log"
+)
+
+// copyFixture is a running drive with small and large shards, and the target of its backups.
+type copyFixture struct {
+	t              *testing.T
+	d              *Drive
+	source, target Config
+}
+
+const copiedShards = 60
+
+func copySpec(n int) node.Spec {
+	if n%10 < 2 {
+		return testSpec(n, 1<<16, 40_000) // a blob
+	}
+	return testSpec(n, 1<<16, 10_000)
+}
+
+func newCopyFixture(t *testing.T) *copyFixture {
+	f := &copyFixture{t: t, source: testConfig(t.TempDir())}
+	if identifyFile(f.source.Path).Born == 0 {
+		t.Skip("without birth times, a copy is recognized only after several seconds")
+	}
+	f.source.SmallLimits, f.source.SegmentBytes, f.source.BlobBytes, f.source.CheckDispensable = true, 0, 30_000, nil
+	f.target = f.source
+	f.target.Path = t.TempDir()
+	f.start()
+	t.Cleanup(func() { f.d.Close() })
+	for n := range copiedShards {
+		put(t, f.d, copySpec(n), content(copySpec(n), 0))
+	}
+	return f
+}
+
+func (f *copyFixture) start() {
+	f.d = open(f.t, f.source)
+	l, err := f.d.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
+	check(f.t, err)
+	for range 3 {
+		done := make(chan error, 1)
+		l.Append(1, [][]byte{make([]byte, 100_000)}, func(_ log.Pos, err error) { done <- err })
+		check(f.t, <-done)
+	}
+	f.d.SetRaftSummary([]byte("summary"))
+}
+
+func (f *copyFixture) flush() {
+	check(f.t, f.d.index.Flush())
+	check(f.t, f.d.flushDatabase(f.t.Context()))
+}
+
+// deleteMost deletes all but every fourth shard in a new segment, and collects the garbage.
+func (f *copyFixture) deleteMost() {
+	for n := range copiedShards {
+		if put(f.t, f.d, copySpec(100+n), content(copySpec(100+n), 0)); n%4 != 0 {
+			check(f.t, f.d.Delete(f.t.Context(), []node.Shard{copySpec(n).Shard}))
+		}
+	}
+	f.d.gc.stop()
+	f.flush()
+	for again := true; again; {
+		var err error
+		again, err = f.d.collectOnce(f.t.Context())
+		check(f.t, err)
+	}
+}
+
+// copyFiles copies the origin file, and the files whose paths contain part. It deletes no other files.
+func copyFiles(t *testing.T, from, to Config, part string) {
+	copyDrive(t, from.Path, to.Path, func(path string) bool { return strings.Contains(path, part) })
+	original, next := filepath.Join(from.Path, OriginName), filepath.Join(to.Path, "next")
+	check(t, os.Link(original, filepath.Join(t.TempDir(), OriginName)))                // prevents the reuse of its inode
+	for ok := false; !ok; ok = identifyFile(next).Born > identifyFile(original).Born { // the file system's clock is coarse
+		os.Remove(next)
+		check(t, copySparse(original, next))
+	}
+	check(t, os.Rename(next, filepath.Join(to.Path, OriginName)))
+}
+
+func (f *copyFixture) backUp(part string) { copyFiles(f.t, f.source, f.target, part) }
+
+// restore opens a drive and checks every step-th shard.
+func (f *copyFixture) restore(cfg Config, step int, wantLive bool) *Drive {
+	f.t.Helper()
+	d := open(f.t, cfg)
+	f.t.Cleanup(func() { d.Close() })
+	check(f.t, d.replayRaftLog(func(log.Pos, uint8, []byte) error { return nil }))
+	for n := 0; n < copiedShards; n += step {
+		wantShard(f.t, d, copySpec(n), content(copySpec(n), 0))
+	}
+	if _, live := d.LiveCopy(); live != wantLive || d.HasLostShards() != wantLive {
+		f.t.Errorf("live copy: %t, needs a scrub: %t; want %t", live, d.HasLostShards(), wantLive)
+	}
+	return d
+}
+
+func TestStoppedCopyIgnoresLeftoverFiles(t *testing.T) {
+	f := newCopyFixture(t)
+	closeDrive(t, f.d)
+	f.backUp("")
+	f.start()
+	f.deleteMost()
+	check(t, f.d.raft.RemoveBefore(f.d.raft.End().Segment))
+	closeDrive(t, f.d)
+	f.backUp("")
+	f.target.deferredWorkDelay = time.Hour
+	d := f.restore(f.target, 4, false)
+	for n := 1; n < copiedShards; n += 2 {
+		wantNoShard(t, d, copySpec(n))
+	}
+	if !d.deferred.sweepPending.Load() {
+		t.Error("the leftover blobs would never be found")
+	}
+}
+
+func TestCopyRestoredOverNewerDriveKeepsItsShards(t *testing.T) {
+	for _, held := range []bool{false, true} {
+		f := newCopyFixture(t)
+		if held {
+			check(t, f.d.MarkHeld(time.Now()))
+		} else {
+			closeDrive(t, f.d)
+		}
+		f.backUp("")
+		closeDrive(t, f.d)
+		f.start()
+		f.deleteMost()
+		closeDrive(t, f.d)
+		copyFiles(t, f.target, f.source, "")
+		f.restore(f.source, 1, held)
+	}
+}
+
+func TestLiveCopyFindsShardsThatMovedAfterTheyWereCopied(t *testing.T) {
+	f := newCopyFixture(t)
+	f.backUp("")
+	f.deleteMost()
+	closeDrive(t, f.d)
+	f.start()
+	f.backUp("/badger/")
+	closeDrive(t, f.restore(f.target, 1, true))
+	d := f.restore(f.target, 1, true)
+	check(t, d.MarkInService())
+	closeDrive(t, d)
+	check(t, os.Remove(filepath.Join(f.target.Path, badgerName, "MANIFEST")))
+	if _, err := Open(t.Context(), f.target); !errors.Is(err, ErrIndispensable) {
+		t.Errorf("damage after the restore gave %v", err)
+	}
+}
+
+func TestLiveCopyUsesEarlierManifest(t *testing.T) {
+	f := newCopyFixture(t)
+	f.flush()
+	f.backUp("")
+	f.deleteMost()
+	f.backUp("/MANIFEST")
+	if aside := f.restore(f.target, 1, true).Quarantined(); len(aside) > 0 {
+		t.Errorf("set aside: %v", aside)
+	}
+}
+
+func TestCopyWithoutLogFilesIsRejectedUnchanged(t *testing.T) {
+	f := newCopyFixture(t)
+	check(t, f.d.MarkInService())
+	f.backUp("")
+	logs, _ := filepath.Glob(filepath.Join(f.target.Path, "*", "*.log"))
+	for _, path := range logs {
+		check(t, os.Remove(path))
+	}
+	if _, err := Open(t.Context(), f.target); err == nil || !strings.Contains(err.Error(), `"*.log"`) {
+		t.Fatalf("got %v", err)
+	}
+	f.backUp(".log")
+	f.restore(f.target, 1, true)
+}
+
+func TestCrashedOriginalIsNoCopy(t *testing.T) {
+	f := newCopyFixture(t)
+	check(t, f.d.MarkHeld(time.Now()))
+	f.d.Fail(errors.New("crash"))
+	f.d.Close()
+	f.d = reopen(t, f.source)
+	if _, live := f.d.LiveCopy(); live || f.d.WasRepaired() || !f.d.origin.Load().HeldSince.IsZero() {
+		t.Errorf("origin after a crash: %+v", f.d.origin.Load())
+	}
+	const later = int64(time.Hour)
+	for name, c := range map[string]struct {
+		now    fileIdentity
+		isCopy bool
+	}{
+		"renumbered, and chown":    {fileIdentity{2, 1, later}, false},
+		"emulated birth time":      {fileIdentity{1, 2, 2}, false},
+		"no birth time, chown":     {fileIdentity{1, 0, later}, false},
+		"no birth time, remount":   {fileIdentity{2, 0, 2}, false},
+		"no birth time, copy":      {fileIdentity{2, 0, later}, true},
+		"copy with a reused inode": {fileIdentity{1, later, later}, true},
+	} {
+		if c.now.isCopyOf(fileIdentity{1, 1, 1}) != c.isCopy {
+			t.Errorf("%s: want %t", name, c.isCopy)
+		}
+	}
+}
