@@ -35,7 +35,7 @@ func TestBadgerFsyncFailureTakesDriveOffline(t *testing.T) {
 	})
 	flusher.Wait()
 	wantOffline(t, d)
-	_ = d.Close()
+	_ = waitClosed(d)
 }
 
 // Badger logs an error every second once the drive has disappeared.
@@ -89,7 +89,7 @@ func TestDatabaseIsKeptAfterSystemErrorOnOpen(t *testing.T) {
 	check(t, os.Rename(registry, registry+".kept"))
 	check(t, os.Mkdir(registry, 0o700)) // even root cannot open a directory as a file
 	if d, err := Open(t.Context(), cfg); err == nil {
-		_ = d.Close()
+		_ = waitClosed(d)
 		t.Fatal("Open succeeded, want an error")
 	}
 	check(t, os.Remove(registry))

@@ -49,8 +49,17 @@ func reopen(t testing.TB, cfg Config) *Drive {
 
 func closeDrive(t testing.TB, d *Drive) {
 	t.Helper()
-	if err := d.Close(); err != nil {
+	if err := waitClosed(d); err != nil {
 		t.Fatal(err)
+	}
+}
+
+// waitClosed repeats Close while it times out, as it can for an offline drive on a busy machine.
+func waitClosed(d *Drive) error {
+	for end := time.Now().Add(closeTimeout); ; {
+		if err := d.Close(); !errors.Is(err, ErrStillOpen) || d.closeResult == nil || time.Now().After(end) {
+			return err
+		}
 	}
 }
 

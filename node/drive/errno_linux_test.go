@@ -52,7 +52,7 @@ func TestDeviceErrorsTakeDriveOffline(t *testing.T) {
 		if !kind.Is(err, kind.Unavailable) || d.Failed() == nil {
 			t.Errorf("%v: read error = %v, drive failure = %v", e, err, d.Failed())
 		}
-		_ = d.Close()
+		_ = waitClosed(d)
 	}
 	for _, e := range processErrors {
 		d, err := read(e)

@@ -64,7 +64,7 @@ func TestIOFailureTakesDriveOfflineWithoutDataLoss(t *testing.T) {
 			if hit {
 				wantOffline(t, d)
 			}
-			_ = d.Close()
+			_ = waitClosed(d)
 			if !hit {
 				break
 			}
@@ -123,7 +123,7 @@ func TestReadErrorTakesDriveOffline(t *testing.T) {
 		t.Errorf("read: %v", err)
 	}
 	wantOffline(t, d)
-	_ = d.Close()
+	_ = waitClosed(d)
 }
 
 func TestAckedWritesSurviveCrashAtAnyStep(t *testing.T) {

@@ -68,7 +68,7 @@ func TestInodeExhaustionIsTreatedAsFull(t *testing.T) {
 		check(t, os.Remove(filepath.Join(dir, fmt.Sprint(n))))
 	}
 	check(t, d.WaitForSpace(t.Context()))
-	_ = d.Close() // returns the error that took the drive offline
+	_ = waitClosed(d) // returns the error that took the drive offline
 	d = open(t, cfg)
 	wantNoShard(t, d, s)
 	closeDrive(t, d)

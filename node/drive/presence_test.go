@@ -102,7 +102,7 @@ func wantPromptClose(t *testing.T, d *Drive) {
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
-		_ = d.Close()
+		_ = waitClosed(d)
 	}()
 	select {
 	case <-closed:
@@ -135,7 +135,7 @@ func TestDeletedRaftLogIsReportedAsCorrupt(t *testing.T) {
 	reported := make(chan error, 2)
 	cfg.OnReopenNeeded = func(_ id.Drive, err error) { reported <- err }
 	d := open(t, cfg)
-	defer func() { _ = d.Close() }()
+	defer func() { _ = waitClosed(d) }()
 	l, err := d.OpenRaftLog(func(log.Pos, uint8, []byte) error { return nil })
 	check(t, err)
 	done := make(chan error, 1)

@@ -143,7 +143,7 @@ func TestHiddenQuotaExhaustedBeforeFlush(t *testing.T) {
 			_, err = other.Write(make([]byte, size))
 		}
 	}
-	_ = d.Close() // writes the table, but may lack space for the clean shutdown marker
+	_ = waitClosed(d) // writes the table, but may lack space for the clean shutdown marker
 	check(t, b.SetHiddenQuota(1<<30))
 	d = open(t, cfg)
 	defer closeDrive(t, d)

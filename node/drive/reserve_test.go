@@ -187,7 +187,7 @@ func TestOutOfSpaceDriveReopensWithoutDataLoss(t *testing.T) {
 		t.Fatal(err)
 	}
 	time.Sleep(2 * spaceCheckMaxAge) // let the cached free space expire
-	_ = d.Close()                    // returns the error that took the drive offline
+	_ = waitClosed(d)                // returns the error that took the drive offline
 	d = open(t, cfg)
 	defer closeDrive(t, d)
 	wantShard(t, d, kept, content(kept, 1))

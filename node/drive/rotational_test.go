@@ -53,7 +53,7 @@ func openHardDisk(t *testing.T, path string, inject func(vfs.Call) vfs.Fault) (*
 		return inject(c)
 	})
 	d := open(t, cfg)
-	t.Cleanup(func() { _ = d.Close() }) // some tests take the drive offline
+	t.Cleanup(func() { _ = waitClosed(d) }) // some tests take the drive offline
 	return d, calls
 }
 
