@@ -95,7 +95,7 @@ func (r *Replica) conflictsWith(other *Replica) bool {
 			}
 		}
 	}
-	return false
+	return r.forkedInTerm != other.forkedInTerm && r.Origin != Backup && other.Origin != Backup
 }
 
 // rollbackIndexJump is the number of indexes that release 0.5.0 skipped in a rollback.

@@ -71,6 +71,8 @@ type Replica struct {
 	// RaftID identifies the replica within its group.
 	RaftID uint64
 
+	forkedInTerm bool // a server has found a conflict that the logs may no longer show
+
 	voters   []uint64          // Raft IDs of the voters as of Applied, or nil if unknown
 	term     uint64            // term of the command at Applied
 	records  func() *database  // nil if there are no records
