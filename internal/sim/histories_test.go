@@ -91,6 +91,9 @@ func newHistoryRun(c *cluster) *historyRun {
 
 func (r *historyRun) run() {
 	r.takeSnapshot()
+	if r.rand.IntN(4) == 0 {
+		r.rollBackAfterPowerCut()
+	}
 	for range historyFaults {
 		r.writeObjects(mustServe)
 		if r.rand.IntN(2) == 0 {
@@ -220,6 +223,22 @@ func (r *historyRun) rollBack() {
 		}
 	}
 	r.startNodes(present)
+}
+
+// rollBackAfterPowerCut crashes all nodes immediately after a write, and rolls back one data drive.
+func (r *historyRun) rollBackAfterPowerCut() {
+	r.writeBatch(mustServe)
+	for _, n := range r.nodes {
+		n.crash()
+	}
+	data := slices.DeleteFunc(slices.Clone(r.slots), func(s *slot) bool { return strings.HasPrefix(s.name, metadataDrivePrefix) })
+	s := data[r.rand.IntN(len(data))]
+	r.logEvent("all nodes crash, and %s is rolled back to snapshot 0", s)
+	r.must(errors.Join(os.RemoveAll(s.path()), copyTree(r.snapshots[0].paths[s], s.path())))
+	r.startNodes(r.slots)
+	r.restoreService()
+	r.checkObjects()
+	r.restoreRedundancy()
 }
 
 // chooseSurvivors returns some but not all drives of a single server, or the drives of some but not

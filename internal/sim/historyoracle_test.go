@@ -33,7 +33,7 @@ import (
 //   - It may disappear only if a rollback has overwritten the last copy of its metadata or too many of
 //     its shards, or if the operator has rescued it and erased the other histories.
 //
-// No snapshot is taken within commitDelay of a write.
+// Only a rollback within the tolerance can follow a write by less than commitDelay.
 //
 // A status with full redundancy requires that all shards exist, and that the replicas of each group
 // are identical. Unless it also has a warning, no object may need a rescue.
@@ -69,8 +69,16 @@ type trackedObject struct {
 	deleted bool // a deletion was attempted
 }
 
-// writeObjects writes new objects through all nodes that are ready, and deletes an older one.
+// writeObjects calls writeBatch, and waits until all replicas have stored that it is committed.
 func (r *historyRun) writeObjects(owed obligation) {
+	if r.anyServer() != nil {
+		r.writeBatch(owed)
+		time.Sleep(commitDelay + r.randomDuration(time.Second))
+	}
+}
+
+// writeBatch writes new objects through all nodes that are ready, and deletes an older one.
+func (r *historyRun) writeBatch(owed obligation) {
 	if r.anyServer() == nil {
 		return
 	}
@@ -104,7 +112,6 @@ func (r *historyRun) writeObjects(owed obligation) {
 	}
 	requests.Wait()
 	r.logEvent("objects %d to %d are written; %d requests failed", first, len(r.objects)-1, r.ledger.failed.Load()-failed)
-	time.Sleep(commitDelay + r.randomDuration(time.Second))
 }
 
 func (o *trackedObject) delete(ctx context.Context, e *object.Engine) error {

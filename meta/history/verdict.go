@@ -15,6 +15,9 @@ type Claim struct {
 	Active, Electing bool
 	// NextRaftID is the next raft ID of the replica's configuration. It grows with each new member.
 	NextRaftID uint64
+	// Tail is the last entry in the log of a voter that has no leader. It may have been acknowledged,
+	// although History does not include it.
+	Tail EntryID `json:",omitzero"`
 }
 
 // Verdict is the result of Judge.

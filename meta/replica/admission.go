@@ -56,7 +56,7 @@ func (r *replica) advanceHistory() {
 // claim returns the claim of r.
 func (l *loop) claim(r *replica) *history.Claim {
 	active := (r.isLeader() || l.hasActiveLeader(r)) && r.history.Last.Term == r.hard.Term
-	return &history.Claim{History: r.history, Active: active, Electing: !active && !l.isIsolated(r), NextRaftID: r.config.Next}
+	return &history.Claim{History: r.history, Active: active, Electing: !active && !l.isIsolated(r), NextRaftID: r.config.Next, Tail: r.tail()}
 }
 
 // localClaims returns the histories of the group's other replicas on this host.
@@ -64,7 +64,7 @@ func (l *loop) localClaims(r *replica) (claims []*history.Claim) {
 	for _, other := range l.host.allLoops() {
 		if peer := other.runningReplica(r.group); peer != nil && other != l {
 			peer.historyMu.Lock()
-			claims = append(claims, &history.Claim{History: peer.history})
+			claims = append(claims, &history.Claim{History: peer.history, Tail: peer.initialTail})
 			peer.historyMu.Unlock()
 		}
 	}

@@ -65,9 +65,11 @@ func (l *loop) onStorageAppend(r *replica, msg *pb.Message) {
 
 // storeCommitIndex writes the commit index of r if it has advanced. It is called once per heartbeat
 // interval. Raft does not need the index, but without it, a quorum that was restored from an older
-// snapshot would silently overwrite the last entries.
+// snapshot would silently overwrite the last entries. While the log grows, the index is written with
+// the entries, because a separate sync would delay them.
 func (l *loop) storeCommitIndex(r *replica) {
-	if r.hard.Commit <= r.persisted.Commit || r.installing {
+	growing := r.st.Last() != r.lastAtHeartbeat && !l.stopping
+	if r.lastAtHeartbeat = r.st.Last(); growing || r.hard.Commit <= r.persisted.Commit || r.installing {
 		return
 	}
 	b, seq := l.currentBatch(), r.lastSeq

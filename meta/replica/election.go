@@ -2,6 +2,7 @@ package replica
 
 import (
 	"math/rand/v2"
+	"slices"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -10,16 +11,22 @@ import (
 	"holdfast/meta/history"
 )
 
-// Elections between copies. Raft's elections are safe only if no voter ever goes back in time. Two
+// Elections between copies. Raft's elections are safe only if no voter ever goes back in time. Three
 // additions cover drives that were restored from a snapshot:
 //
 //   - A candidate campaigns for a random term, so that no copy of the group can use the same term.
 //   - A replica does not lead if it lacks an entry that another replica has committed. It could win
 //     only if a quorum has lost that entry.
+//   - After a start, the voter with the newest log is elected. A follower does not know whether its
+//     last entries were committed, and the other drives that had them may have been restored.
 
 // aheadTTLTicks is how long a remote replica that is ahead can prevent an election after its last
 // message.
 const aheadTTLTicks = 50
+
+// firstElectionTicks is how long after a start the voters compare their logs. It limits the delay if
+// the voter with the newest log cannot win. tailTTLTicks is how long a reported tail is valid.
+const firstElectionTicks, tailTTLTicks = 60, 15
 
 // step passes m to Raft. If that starts an election, it replaces the election before any vote request
 // is sent (see sendRaftMessage).
@@ -32,6 +39,9 @@ func (l *loop) step(r *replica, m *pb.Message) {
 	if r.outdated = r.outdated && l.isBehind(r); r.outdated {
 		return
 	}
+	if m.GetType() == pb.MsgPreVoteResp && !m.GetReject() && l.hasNewerVoter(r) && !l.isBehind(r) {
+		return
+	}
 	term := r.node.BasicStatus().GetTerm()
 	_ = r.node.Step(m)
 	switch now := r.node.BasicStatus(); {
@@ -41,6 +51,44 @@ func (l *loop) step(r *replica, m *pb.Message) {
 	case history.IsRandomTerm(term) || l.cfg.RandomTerms():
 		r.campaignForRandomTerm(m.GetType() == pb.MsgTimeoutNow)
 	}
+}
+
+// tail returns the value for history.Claim.Tail.
+func (r *replica) tail() history.EntryID {
+	if r.lead != raft.None || !r.config.IsVoter(r.id) {
+		return history.EntryID{}
+	}
+	return r.st.LastID()
+}
+
+// exchangeTails makes a voter that has just started exchange claims with the other voters.
+func (l *loop) exchangeTails(r *replica) {
+	if l.tick >= firstElectionTicks || r.initialTail.Index <= 1 || r.tail() != r.initialTail {
+		return
+	}
+	for _, d := range r.config.MemberDrives(r.config.Voters()) {
+		if d != l.drive.ID {
+			l.sendClaim(r.group, d, ClaimRequest)
+		}
+	}
+}
+
+// hasNewerVoter reports whether a voter of the same history has recently reported a newer log.
+func (l *loop) hasNewerVoter(r *replica) bool {
+	var peers []*history.Claim
+	if l.tick < tailTTLTicks { // the first campaigns precede the exchange
+		peers = l.localClaims(r)
+	}
+	for _, d := range r.config.MemberDrives(r.config.Voters()) {
+		if c := l.claims[claimKey{r.group, d}]; c.claim != nil && l.tick < c.tick+tailTTLTicks {
+			peers = append(peers, c.claim)
+		}
+	}
+	return slices.ContainsFunc(peers, func(peer *history.Claim) bool {
+		// A voter that lacks a committed entry cannot lead, however new its last term is.
+		isOutdated := peer.Tail.Index <= r.history.Last.Index
+		return r.st.LastID().OlderThan(peer.Tail) && !isOutdated && l.judge(r.group, peer) == history.Cooperate
+	})
 }
 
 // enterTerm makes r a follower in a higher term, which is always safe.

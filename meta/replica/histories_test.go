@@ -406,3 +406,56 @@ func TestDriveUsedByAnotherHistoryAcceptsNewReplica(t *testing.T) {
 		s.waitEqual(1)
 	})
 }
+
+// Only a bare quorum has the last write, and no follower knows that it is committed.
+func TestLastWriteSurvivesRollbackOfMinority(t *testing.T) {
+	for _, hosts := range []int{1, 5} {
+		for first := range 5 {
+			for second := range first {
+				synctest.Test(t, func(t *testing.T) {
+					s := newCustomSim(t, 1, hosts, 5/hosts, 5, 1, allowLosses)
+					s.putKeys(1, 5)
+					s.waitEqual(1)
+					time.Sleep(5 * time.Second)
+					restore1, restore2 := s.drives[first].Snapshot(), s.drives[second].Snapshot()
+					s.put("last")
+					s.restartOnly()
+					restore1()
+					restore2()
+					for i := range hosts {
+						if hosts == 1 {
+							s.start(i) // a single server has no vote delay
+						} else {
+							s.startCrashed(i)
+						}
+					}
+					s.expectKeys("last", "never")
+				})
+			}
+		}
+	}
+}
+
+// Whichever replica is not restored has the last write, and knows that it is committed.
+func TestCleanStopLeavesLastWriteOnAllReplicas(t *testing.T) {
+	for newer := range 3 {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCustomSim(t, 1, 1, 3, 3, 1, allowLosses)
+			s.putKeys(1, 5)
+			time.Sleep(5 * time.Second)
+			s.put("last")
+			want := s.host(0).Status(t.Context()).Groups[1].Last
+			mustClose(t, s.host(0))
+			s.restartOnly()
+			s.drives[newer].Restart()
+			h, err := replica.Open(t.Context(), testConfig(t, 1, s.drives[newer]))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer mustClose(t, h)
+			if got := h.Status(t.Context()).Groups[1].Replicas[0].History.Last.Index; got != want {
+				t.Errorf("drive %d has committed index %d, want %d", newer, got, want)
+			}
+		})
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"holdfast/meta/history"
 )
@@ -13,10 +14,13 @@ import (
 // decision, because abandoned nodes can accept changes while the recovered nodes are down.
 var ErrLapsedRecovery = errors.New("its metadata was revived without the other drives, which have since accepted newer changes")
 
-// uses describes the replicas on the drive. It must run on the loop, or before the loop has started.
-func (l *loop) uses() (all []history.Use) {
-	for group, r := range l.replicas {
-		all = append(all, history.Use{Group: group, History: r.history, LastChange: r.lastChangeTime()})
+// uses describes the replicas on the drive. It may run on any goroutine that may call lastChange.
+func (l *loop) uses(lastChange func(*replica) time.Time) (all []history.Use) {
+	for group, r := range *l.published.Load() {
+		at := lastChange(r)
+		r.historyMu.Lock()
+		all = append(all, history.Use{Group: group, History: r.history, LastChange: at})
+		r.historyMu.Unlock()
 	}
 	return all
 }
@@ -31,11 +35,14 @@ func (h *Host) findLapsed(opened ...*openedDrive) (lapsed []*openedDrive) {
 	}
 	var all []history.Use
 	for _, l := range h.allLoops() {
-		running, _ := runOnLoop(h.ctx, l, (*loop).uses)
+		running, ok := runOnLoop(h.ctx, l, func(l *loop) []history.Use { return l.uses((*replica).lastChangeTime) })
+		if !ok {
+			running = l.uses((*replica).lastAppliedTime)
+		}
 		all = append(all, running...)
 	}
 	for _, o := range opened {
-		all = append(all, o.l.uses()...)
+		all = append(all, o.l.uses((*replica).lastChangeTime)...)
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -171,6 +171,7 @@ func (h *Host) requestStepDown(group uint32) {
 // transfer is possible, or when ctx is done. Any groups that are still led locally recover as they
 // would after a crash.
 func (h *Host) Resign(ctx context.Context) {
+	h.sendDeferredMessages(ctx) // the other nodes may be stopping too
 	h.resignLoops(ctx, slices.Collect(maps.Values(h.allLoops()))...)
 }
 

@@ -165,6 +165,7 @@ func (l *loop) restoreReplica(group uint32, recovered *raftlog.Replica, state *r
 		l.cfg.Logger.Warn("raft log has a gap after a failed write; dropped the later entries",
 			"drive", l.drive.ID, "group", group, "last_kept", r.st.Last(), "last_dropped", r.gap.Floor.Index)
 	}
+	r.initialTail = r.tail()
 	if recovered.StateLost {
 		return l.restoreWithoutState(r, state)
 	}

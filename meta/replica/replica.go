@@ -100,10 +100,12 @@ type replica struct {
 	scheduled history.EntryID
 	// ahead is an entry that another replica has committed, and is valid until the tick aheadUntil.
 	// outdated is set if r would have been elected without it. See election.go.
-	ahead         history.EntryID
-	aheadUntil    uint64
-	outdated      bool
-	respectsLease bool // see campaignForRandomTerm
+	ahead           history.EntryID
+	aheadUntil      uint64
+	outdated        bool
+	respectsLease   bool            // see campaignForRandomTerm
+	initialTail     history.EntryID // result of tail when the drive was opened; immutable
+	lastAtHeartbeat uint64          // last log index at the previous call of storeCommitIndex
 
 	term, committed atomic.Uint64 // copies of the fields in hard; see localquorum.go
 

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync"
+	"time"
 
 	"holdfast/internal/id"
 )
@@ -31,6 +33,7 @@ func (h *Host) stop(ctx context.Context) ([]id.Drive, error) {
 		remaining[drive] = h.changing[drive]
 	}
 	h.mu.Unlock()
+	h.sendDeferredMessages(ctx)
 	results := make(chan stopResult, len(remaining))
 	for drive, changed := range remaining {
 		h.shutdownWG.Go(func() {
@@ -39,7 +42,7 @@ func (h *Host) stop(ctx context.Context) ([]id.Drive, error) {
 			}
 			var err error
 			if l := h.driveLoop(drive); l != nil { // nil if the drive was removed or could not be added
-				l.in.addCall(func(l *loop) { l.stopping = true })
+				l.in.addCall((*loop).stop)
 				<-l.stopped
 				err = l.releaseDrive()
 			}
@@ -58,4 +61,38 @@ func (h *Host) stop(ctx context.Context) ([]id.Drive, error) {
 	}
 	h.cancel()
 	return slices.Collect(maps.Keys(remaining)), errors.Join(errs...)
+}
+
+// deferredSendTimeout limits sendDeferredMessages, because a loop can block on a hung disk.
+const deferredSendTimeout = time.Second
+
+// sendDeferredMessages sends the entries and commit indexes that the leaders have held back. After a
+// clean stop, any one replica can then prove that the others were restored from a snapshot.
+func (h *Host) sendDeferredMessages(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, deferredSendTimeout)
+	defer cancel()
+	var sending sync.WaitGroup
+	for _, l := range h.allLoops() {
+		sending.Go(func() {
+			runOnLoop(ctx, l, func(l *loop) bool {
+				l.processDirty()
+				l.sendDelayedAppends(matchAllReplicas)
+				for _, r := range l.replicas {
+					l.sendHeldMessages(r, true)
+				}
+				l.out.flush(h.transport)
+				return true
+			})
+		})
+	}
+	sending.Wait()
+}
+
+// stop stores the commit indexes, and makes the loop exit after the current iteration.
+func (l *loop) stop() {
+	l.stopping = true
+	l.processDirty()
+	for _, r := range l.replicas {
+		l.storeCommitIndex(r)
+	}
 }
