@@ -3,7 +3,9 @@ package server
 import (
 	"context"
 	"crypto/rand"
+	"sync"
 	"sync/atomic"
+	"time"
 
 	"holdfast/cluster/formation"
 	"holdfast/cluster/gossip"
@@ -26,7 +28,7 @@ func newAdmission(n *network) (_ *admission, err error) {
 	a := &admission{network: n, process: rand.Text()}
 	a.roster, err = roster.New(roster.Config{
 		Self:          roster.Process{ID: a.process, Node: n.self.ID.String(), Name: n.self.Name, Address: n.self.PeerAddress, Storage: n.self.Storage},
-		IsJoinAddress: a.isJoinAddress, Logger: n.cfg.Logger,
+		IsJoinAddress: a.isJoinAddress, GreetJoinList: a.greetJoinList, Logger: n.cfg.Logger,
 		Probe: func(ctx context.Context, address string) (roster.Greeting, error) {
 			return n.pool.Identify(ctx, address)
 		},
@@ -45,6 +47,24 @@ func (a *admission) IsAdmitted(node id.Node, process string) bool {
 
 func (a *admission) Greet(ctx context.Context, address string) error {
 	return a.network.pool.Greet(ctx, address)
+}
+
+// joinGreetingTimeout limits greetJoinList, for which another node's handshake waits.
+const joinGreetingTimeout = 2 * time.Second
+
+// greetJoinList implements roster.Config.GreetJoinList.
+func (a *admission) greetJoinList(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, joinGreetingTimeout)
+	defer cancel()
+	var greeting sync.WaitGroup
+	for _, address := range a.former.JoinAddresses(ctx) {
+		greeting.Go(func() {
+			if a.Greet(ctx, address) == nil && a.roster.HasPeers() {
+				cancel()
+			}
+		})
+	}
+	greeting.Wait()
 }
 
 func (a *admission) isJoinAddress(address string) bool {

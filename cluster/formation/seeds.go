@@ -25,6 +25,14 @@ func (pa *Participant) IsJoinAddress(address string) bool {
 		slices.ContainsFunc(pa.saved.GetPlan().GetNodes(), func(n *formpb.PlannedNode) bool { return n.Info.GetPeerAddress() == address })
 }
 
+// JoinAddresses returns the resolved --join addresses.
+func (pa *Participant) JoinAddresses(ctx context.Context) []string {
+	pa.resolveJoinAddresses(ctx)
+	pa.mu.Lock()
+	defer pa.mu.Unlock()
+	return slices.Clone(pa.joinAddresses)
+}
+
 // Seeds returns the gossip addresses of other cluster members. It includes the nodes that respond
 // at the --join addresses, and the nodes that formed the cluster together with this node. Seeds
 // limits the rate of its own requests, so it may be called frequently.

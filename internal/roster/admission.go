@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -26,7 +27,8 @@ const failedProbeTTL = 10 * time.Second
 // Handshake holds the greetings that were exchanged on a connection.
 type Handshake struct {
 	Own, Peer Greeting
-	Inbound   bool // the peer dialed
+	Inbound   bool   // the peer dialed
+	Source    string // IP address from which the peer dialed
 }
 
 // isExempt reports whether the rules do not apply. Package rpc restricts the calls between nodes
@@ -40,7 +42,48 @@ type conflict struct{ ours, theirs Process }
 
 // Check returns an error if the connection must be rejected.
 func (r *Roster) Check(ctx context.Context, h Handshake) error {
+	if h.Inbound && h.Peer.Ready && !h.isExempt() {
+		r.preferOwnJoinList(ctx, h)
+		if err := r.checkSource(ctx, h); err != nil {
+			return err
+		}
+	}
 	return r.decide(ctx, h, func() {})
+}
+
+// preferOwnJoinList makes a starting process connect to its own --join list before it judges a running
+// peer that is not in that list. Otherwise it would join a copy of the cluster that dialed first.
+func (r *Roster) preferOwnJoinList(ctx context.Context, h Handshake) {
+	if !h.Own.Ready && !r.HasPeers() && r.cfg.GreetJoinList != nil && !r.cfg.IsJoinAddress(h.Peer.Self.Address) {
+		r.cfg.GreetJoinList(ctx)
+	}
+}
+
+// checkSource returns an error if the peer is a clone that includes the memory, and thus the process
+// ID, of a running process.
+func (r *Roster) checkSource(ctx context.Context, h Handshake) error {
+	peer := h.Peer.Self
+	r.mu.Lock()
+	known := r.peer(peer.ID).source
+	r.mu.Unlock()
+	if host, _, _ := net.SplitHostPort(peer.Address); !peer.Storage || h.Source == host || h.Source == known {
+		return nil
+	}
+	g, err := r.cfg.Probe(ctx, peer.Address) // not shared, because an earlier probe would lack the nonce
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	p := r.peer(peer.ID)
+	// A nonce is also missing if the dialer has timed out, so each attempt is probed again.
+	isClone := h.Source == p.cloneSource
+	if err == nil && g.Self.ID == peer.ID {
+		isClone = !slices.Contains(g.Dialing, h.Peer.Nonce)
+	}
+	if isClone {
+		p.cloneSource = h.Source
+		return r.recordRejection(h, fmt.Errorf("%w: the process at %s is a clone of %s", ErrCopy, h.Source, peer))
+	}
+	p.source = h.Source
+	return nil
 }
 
 // Admit is called after Check has succeeded on both sides. It repeats the check and adds the peer

@@ -34,6 +34,10 @@ type Greeting struct {
 	Withdrawn  bool      `json:"withdrawn"`
 	Introduced bool      `json:"introduced"` // set only by the dialer; see Roster.Introduces
 	Holders    []Process `json:"holders"`
+	// Nonce identifies the handshake, and is set only by the dialer. Dialing lists the nonces of the
+	// process's handshakes in progress.
+	Nonce   string   `json:"nonce,omitempty"`
+	Dialing []string `json:"dialing,omitempty"`
 }
 
 // ParseGreeting decodes and validates a Greeting.

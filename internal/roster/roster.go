@@ -3,6 +3,7 @@ package roster
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"log/slog"
 	"maps"
 	"slices"
@@ -32,6 +33,9 @@ type Config struct {
 	Self Process
 	// IsJoinAddress reports whether the operator has specified address as a node of this cluster.
 	IsJoinAddress func(address string) bool
+	// GreetJoinList, if not nil, connects to the --join addresses until one of them is admitted. It must
+	// have a timeout.
+	GreetJoinList func(ctx context.Context)
 	// Probe returns the greeting of the process at address. It must have a timeout.
 	Probe  func(ctx context.Context, address string) (Greeting, error)
 	Logger *slog.Logger
@@ -56,20 +60,24 @@ type Roster struct {
 	probe   func(address string) (Greeting, error)
 	cancel  context.CancelFunc
 
-	mu        sync.Mutex
-	ready     bool
-	withdrawn error
-	holders   map[string]Process    // by node ID; includes the local process if it has drives
-	peers     map[string]*peerState // by process ID
+	mu         sync.Mutex
+	ready      bool
+	withdrawn  error
+	holders    map[string]Process    // by node ID; includes the local process if it has drives
+	peers      map[string]*peerState // by process ID
+	dialing    []string              // see Greeting.Dialing
+	reconnects uint64
 }
 
 // peerState holds the results of the connections to one process.
 type peerState struct {
-	lastUsed    time.Time
-	conns       []Conn
-	admitted    bool
-	failedProbe time.Time
-	excluded    error // the process is rejected for as long as it runs
+	lastUsed            time.Time
+	conns               []Conn
+	admitted            bool
+	lostConn            bool   // the oldest connection was closed since the last one was admitted
+	source, cloneSource string // the last sources that checkSource accepted and rejected
+	failedProbe         time.Time
+	excluded            error // the process is rejected for as long as it runs
 
 	firstRejected, lastRejected time.Time
 	report                      string // see Roster.Rejected
@@ -111,7 +119,38 @@ func (r *Roster) Withdrawn() error {
 func (r *Roster) Greeting(cluster string) Greeting {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return Greeting{Self: r.cfg.Self, Cluster: cluster, Started: r.started, Ready: r.ready, Withdrawn: r.withdrawn != nil, Holders: slices.Collect(maps.Values(r.holders))}
+	return Greeting{
+		Self: r.cfg.Self, Cluster: cluster, Started: r.started, Ready: r.ready, Withdrawn: r.withdrawn != nil,
+		Holders: slices.Collect(maps.Values(r.holders)), Dialing: slices.Clone(r.dialing),
+	}
+}
+
+// StartDial returns the nonce for an outbound handshake, and a function to call when it has ended.
+func (r *Roster) StartDial() (nonce string, done func()) {
+	nonce = rand.Text()
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.dialing = append(r.dialing, nonce)
+	return nonce, func() {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.dialing = slices.DeleteFunc(r.dialing, func(other string) bool { return other == nonce })
+	}
+}
+
+// Reconnects returns the number of times that a running peer has connected again after losing its
+// oldest connection. That also happens after the local process was reverted to a memory snapshot.
+func (r *Roster) Reconnects() uint64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.reconnects
+}
+
+// HasPeers reports whether the roster lists another storage node.
+func (r *Roster) HasPeers() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return len(r.holders) > 1 || len(r.holders) == 1 && !r.cfg.Self.Storage
 }
 
 // Introduces reports whether dialing address introduces the peer that responded there.
@@ -181,10 +220,14 @@ func (r *Roster) add(peer Greeting, conn Conn) {
 		}
 	}
 	for _, p := range r.peers {
+		p.lostConn = p.lostConn || len(p.conns) > 0 && isClosed(p.conns[0])
 		p.conns = slices.DeleteFunc(p.conns, isClosed)
 	}
 	p := r.peer(peer.Self.ID)
-	*p = peerState{lastUsed: p.lastUsed, admitted: true, conns: append(p.conns, conn)}
+	if p.lostConn {
+		r.reconnects++
+	}
+	*p = peerState{lastUsed: p.lastUsed, source: p.source, cloneSource: p.cloneSource, admitted: true, conns: append(p.conns, conn)}
 }
 
 func (p *peerState) disconnect() {

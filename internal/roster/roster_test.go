@@ -111,6 +111,53 @@ func TestOnlyLaterProcessWithdraws(t *testing.T) {
 	}
 }
 
+func TestStartingNodeDoesNotJoinCopyThatDialsFirst(t *testing.T) {
+	n := network{}
+	original, drill, starting := n.start(t, "a1"), n.start(t, "a2"), n.start(t, "b1")
+	original.SetReady()
+	drill.SetReady()
+	starting.cfg.GreetJoinList = func(context.Context) { join(t, starting, original, nil) }
+	join(t, drill, starting, ErrCopy)
+	join(t, original, starting, nil)
+}
+
+func TestCloneWithSameProcessIDIsRejected(t *testing.T) {
+	n := network{}
+	a, clone, original := n.start(t, "a1"), n.start(t, "b1"), n.start(t, "b1")
+	join(t, original, a, nil)
+	dial := func(r *Roster, source string, want error) {
+		t.Helper()
+		r.SetReady()
+		nonce, done := r.StartDial()
+		defer done()
+		h := Handshake{Own: a.Greeting("cluster"), Peer: r.Greeting("cluster"), Inbound: true, Source: source}
+		h.Peer.Nonce = nonce
+		if err := a.Check(t.Context(), h); !errors.Is(err, want) {
+			t.Errorf("from %s: got %v, want %v", source, err, want)
+		}
+	}
+	dial(original, "192.0.2.1", nil)
+	dial(clone, "192.0.2.2", ErrCopy)
+	dial(original, "192.0.2.3", nil) // a second interface
+	delete(n, "b1")                  // the link to the original is cut in one direction
+	dial(original, "192.0.2.1", nil)
+	dial(clone, "192.0.2.2", ErrCopy)
+}
+
+func TestOnlyLostConnectionsCountAsReconnects(t *testing.T) {
+	n := network{}
+	a, b := n.start(t, "a1"), n.start(t, "b1")
+	oldest := join(t, b, a, nil)
+	_ = join(t, b, a, nil).Close()
+	join(t, b, a, nil)
+	_ = oldest.Close()
+	join(t, n.start(t, "c1"), a, nil)
+	before := a.Reconnects()
+	if join(t, b, a, nil); before != 0 || a.Reconnects() != 1 {
+		t.Errorf("counted %d and then %d reconnects, want 0 and 1", before, a.Reconnects())
+	}
+}
+
 func FuzzParseGreeting(f *testing.F) {
 	f.Add([]byte(`{"self":{"id":"1","node":"a"},"cluster":"c","holders":[{"id":"2","node":"b"}]}`))
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -55,6 +55,13 @@ func (c *creds) exchangeRosters(ctx context.Context, info authInfo) error {
 	ch := plainChannel(info)
 	defer context.AfterFunc(ctx, ch.Close)()
 	h := roster.Handshake{Own: cfg.Roster.Greeting(formatClusterID(cfg.Cluster())), Inbound: c.dialed == ""}
+	if h.Inbound {
+		h.Source, _, _ = net.SplitHostPort(info.conn.RemoteAddr().String())
+	} else {
+		var done func()
+		h.Own.Nonce, done = cfg.Roster.StartDial()
+		defer done()
+	}
 	if err := c.serverFirst(func() error {
 		h.Own.Introduced = !h.Inbound && cfg.Roster.Introduces(c.dialed, h.Peer.Self)
 		text, err := json.Marshal(h.Own)
