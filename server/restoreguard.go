@@ -24,6 +24,10 @@ func (s *server) startRestoreGuard() {
 	cfg := restoreguard.Config{
 		Metadata: s.core.meta, Drives: st.guardedDrives, Opened: st.opened, OnNewerDrive: s.recordNewerDrive, Now: s.cfg.Now, Logger: s.cfg.Logger,
 		IsMetadata: func(d id.Drive) bool { return s.directory.View().IsMetadata(d) },
+		Reconnects: func() uint64 { return 0 },
+	}
+	if s.network != nil {
+		cfg.Reconnects = s.network.admission.roster.Reconnects
 	}
 	if cfg.Now == nil {
 		cfg.Now = time.Now

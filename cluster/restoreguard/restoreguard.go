@@ -17,6 +17,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holdfast/internal/id"
@@ -33,8 +34,8 @@ const (
 	recentWindow = 5 * time.Minute
 	// attemptTimeout limits one attempt to compare and record a token.
 	attemptTimeout = 10 * time.Second
-	// maxDelay is how long a shard write or a shutdown waits for a token, and startup for the check of
-	// recent shards. They must all proceed while a metadata group is unavailable.
+	// maxDelay is how long a shutdown waits for a token, and startup for the check of
+	// recent shards. Both must proceed while a metadata group is unavailable.
 	maxDelay = time.Second
 	// maxRepairStall is how long missing shards may stay unrepaired before a scrub assesses the damage.
 	maxRepairStall = 2 * time.Minute
@@ -52,7 +53,7 @@ type Drive interface {
 	ReadStartFile() ([]byte, error)
 	WriteStartFile(content []byte) error
 	MarkLostShards() error
-	ObserveCommits(observe func(context.Context, id.Data))
+	ObserveCommits(observe func(context.Context, id.Data) error)
 }
 
 // Config configures a Guard. All fields are required.
@@ -66,6 +67,9 @@ type Config struct {
 	// OnNewerDrive records that the metadata has lost a change that was made at lostAt, after the
 	// given revision of the system group. lostAt is zero if it is unknown.
 	OnNewerDrive func(ctx context.Context, d node.Status, revision uint64, lostAt time.Time) error
+	// Reconnects returns a number that changes if the process may have been reverted to a snapshot of its
+	// memory. Its drives then go back in time without being opened again.
+	Reconnects func() uint64
 	// Now is the clock from which data IDs are generated.
 	Now    func() time.Time
 	Logger *slog.Logger
@@ -127,7 +131,10 @@ func (g *Guard) onlineDrives(matches func(*watcher) bool) (found []id.Drive) {
 
 // Unverified returns the online drives that may have gone back in time without being detected yet.
 func (g *Guard) Unverified() []id.Drive {
-	return g.onlineDrives(func(w *watcher) bool { return !w.compared.Load() || w.check.Load() != nil })
+	return g.onlineDrives(func(w *watcher) bool {
+		c := w.check.Load()
+		return !w.compared.Load() || c != nil && !c.precaution.Load()
+	})
 }
 
 // WaitCompared waits until the token of each online drive has been compared with the metadata, and
@@ -160,9 +167,10 @@ type ShardCheck func(ctx context.Context, drives []id.Drive, period id.DataPerio
 
 // pendingCheck describes the shards of a drive that have yet to be checked.
 type pendingCheck struct {
-	fromMs     int64     // see token
-	missing    int       // result of the previous pass, or 0
-	progressAt time.Time // when missing last decreased
+	fromMs     int64       // see token
+	missing    int         // result of the previous pass, or 0
+	progressAt time.Time   // when missing last decreased
+	precaution atomic.Bool // the drive counts as verified until a shard is found missing
 }
 
 // RunChecks checks the shards of unverified drives until ctx is done.
@@ -212,6 +220,7 @@ func (g *Guard) checkShards(ctx context.Context, check ShardCheck) (done bool) {
 			// The repair queue does not show how many shards each object lacks, so the drive stays
 			// unverified while the repair makes progress.
 			c.missing, c.progressAt, done = n, time.Now(), false
+			c.precaution.Store(false)
 		case n > 0 && (time.Since(c.progressAt) < maxRepairStall || w.drive.MarkLostShards() != nil):
 			done = false
 		case w.check.CompareAndSwap(c, nil) && c.fromMs == 0:

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -22,10 +23,11 @@ var errCrashed = errors.New("crashed")
 
 // fixture is a system group and the disk of one drive.
 type fixture struct {
-	t      *testing.T
-	guard  *Guard
-	opened chan struct{}
-	stop   func()
+	t          *testing.T
+	guard      *Guard
+	opened     chan struct{}
+	stop       func()
+	reconnects atomic.Uint64
 
 	mu           sync.Mutex
 	store        *fsm.MapStore
@@ -41,15 +43,15 @@ type fixture struct {
 type fakeDrive struct {
 	*fixture
 	clean   bool
-	observe func(context.Context, id.Data)
+	observe func(context.Context, id.Data) error
 }
 
-func (*fakeDrive) ID() id.Drive                                      { return id.Drive{1} }
-func (*fakeDrive) Status() node.Status                               { return node.Status{} }
-func (d *fakeDrive) WasCleanShutdown() bool                          { return d.clean }
-func (d *fakeDrive) ObserveCommits(f func(context.Context, id.Data)) { d.observe = f }
-func (d *fakeDrive) MarkLostShards() error                           { return d.write(func() { d.older = true }) }
-func (d *fakeDrive) WriteStartFile(b []byte) error                   { return d.write(func() { d.file = b }) }
+func (*fakeDrive) ID() id.Drive                                            { return id.Drive{1} }
+func (*fakeDrive) Status() node.Status                                     { return node.Status{} }
+func (d *fakeDrive) WasCleanShutdown() bool                                { return d.clean }
+func (d *fakeDrive) ObserveCommits(f func(context.Context, id.Data) error) { d.observe = f }
+func (d *fakeDrive) MarkLostShards() error                                 { return d.write(func() { d.older = true }) }
+func (d *fakeDrive) WriteStartFile(b []byte) error                         { return d.write(func() { d.file = b }) }
 
 func (d *fakeDrive) ReadStartFile() (b []byte, _ error) {
 	d.locked(func() { b = d.file })
@@ -101,6 +103,7 @@ func (f *fixture) start(clean bool) {
 	f.drive, f.older, f.newer, f.checked = &fakeDrive{fixture: f, clean: clean}, false, false, id.DataPeriod{}
 	f.guard = New(Config{
 		Metadata: f, Opened: f.opened, IsMetadata: func(id.Drive) bool { return false }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
+		Reconnects: f.reconnects.Load,
 		Drives: func() (all []Drive) {
 			f.locked(func() { all = []Drive{f.drive} })
 			return all
@@ -126,7 +129,9 @@ func (f *fixture) kill() {
 
 func (f *fixture) commit(age time.Duration) id.Data {
 	data, _ := id.NewData(1, time.Now().Add(-age), rand.Reader)
-	f.drive.observe(f.t.Context(), data)
+	if err := f.drive.observe(f.t.Context(), data); err != nil {
+		f.t.Fatal(err)
+	}
 	return data
 }
 
@@ -294,6 +299,31 @@ func TestDriveStaysUnverifiedDuringSlowRepair(t *testing.T) {
 		}
 		if len(f.guard.Unverified()) != 1 {
 			f.t.Error("a drive that lacks 500 shards counts as verified")
+		}
+	})
+}
+
+func TestOldShardIsNotAcknowledgedWithoutToken(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		f.locked(func() { f.crashAt = f.writes })
+		f.commit(0)
+		old, _ := id.NewData(1, time.Now().Add(-time.Hour), rand.Reader)
+		if err := f.drive.observe(f.t.Context(), old); !kind.Is(err, kind.Unavailable) {
+			f.t.Errorf("got %v, want kind.Unavailable", err)
+		}
+		f.locked(func() { f.crashAt = 0 })
+		f.commit(time.Hour)
+	})
+}
+
+// The process is reverted to a moment before it received a shard, so it has no record of the shard.
+func TestRevertedProcessChecksRecentShards(t *testing.T) {
+	withFixture(t, func(f *fixture) {
+		before := f.idle()
+		forgotten, _ := id.NewData(1, time.Now(), rand.Reader)
+		f.reconnects.Add(1)
+		if after := f.idle(); !f.checked.Contains(forgotten) || after != before {
+			f.t.Errorf("checked %+v with %d writes", f.checked, after-before)
 		}
 	})
 }

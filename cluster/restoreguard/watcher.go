@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holdfast/internal/id"
+	"holdfast/internal/kind"
 	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
@@ -18,14 +19,15 @@ type watcher struct {
 	drive Drive
 	wake  chan struct{}
 
-	compared atomic.Bool
-	changed  atomic.Bool                  // the drive needs a new token
-	check    atomic.Pointer[pendingCheck] // nil if no shards need to be checked
+	compared   atomic.Bool
+	changed    atomic.Bool                  // the drive needs a new token
+	check      atomic.Pointer[pendingCheck] // nil if no shards need to be checked
+	reconnects uint64                       // result of Config.Reconnects at the start of the last check
 
 	commitMu sync.Mutex
 	fromMs   int64 // of the newest token, which may not be recorded yet
 	oldData  bool  // old data was committed since the newest token
-	// announced is closed after an attempt to record a token with oldData set. It is nil while the
+	// announced is closed once a token with oldData set has been recorded. It is nil while the
 	// drive receives only recent data.
 	announced chan struct{}
 }
@@ -38,13 +40,14 @@ func newWatcher(g *Guard, d Drive) *watcher {
 }
 
 // onCommit is called after a shard is durable and before it is acknowledged. If the recorded token
-// does not cover the shard, onCommit waits for a new token.
-func (w *watcher) onCommit(ctx context.Context, data id.Data) {
+// does not cover the shard, onCommit waits for a new token. Without one, it returns an error, because
+// the loss of the shard in a rollback would not be detected.
+func (w *watcher) onCommit(ctx context.Context, data id.Data) error {
 	w.commitMu.Lock()
 	w.changed.Store(true)
 	if w.periodFrom(w.fromMs).Contains(data) {
 		w.commitMu.Unlock()
-		return
+		return nil
 	}
 	if w.oldData = true; w.announced == nil {
 		w.announced = make(chan struct{})
@@ -52,7 +55,13 @@ func (w *watcher) onCommit(ctx context.Context, data id.Data) {
 	}
 	announced := w.announced
 	w.commitMu.Unlock()
-	wait.SleepOrWake(ctx, maxDelay, announced)
+	wait.SleepOrWake(ctx, attemptTimeout, announced)
+	select {
+	case <-announced:
+		return nil
+	default:
+		return kind.New(kind.Unavailable, "restoreguard: cannot record the token of drive %s in metadata group 0", w.drive.ID())
+	}
 }
 
 func (w *watcher) run(ctx context.Context) {
@@ -99,7 +108,7 @@ func (w *watcher) startToken() (t token, needed bool, finish func(error)) {
 		select {
 		case <-announced:
 		default:
-			if announced != nil {
+			if announced != nil && (err == nil || kind.Is(err, kind.Full)) { // moving shards must be able to free space
 				close(announced)
 			}
 		}
@@ -130,7 +139,7 @@ func (w *watcher) update(ctx context.Context, timeout time.Duration) (err error)
 		return nil
 	}
 	next.timeMs = max(w.cfg.Now().UnixMilli(), parseToken(recorded).timeMs+1, parseToken(file.Last).timeMs+1)
-	if c := w.check.Load(); c != nil { // the check must survive a restart
+	if c := w.check.Load(); c != nil && !c.precaution.Load() { // the check must survive a restart
 		next.fromMs = min(next.fromMs, c.fromMs)
 	}
 	value := next.encode()
@@ -162,7 +171,9 @@ func (w *watcher) recordFindings(ctx context.Context, file tokenFile, doc *metap
 		return true, w.drive.MarkLostShards()
 	case newer: // the drive may have deleted shards that the metadata references again
 		w.requestCheck(0)
-	case w.compared.Load() || doc == nil:
+	case w.compared.Load():
+		w.checkAfterReconnect(recorded)
+	case doc == nil:
 	case recorded.oldData && !w.drive.WasCleanShutdown():
 		w.requestCheck(0)
 	case recorded.timeMs == 0 && w.drive.WasCleanShutdown(): // an upgrade
@@ -171,6 +182,20 @@ func (w *watcher) recordFindings(ctx context.Context, file tokenFile, doc *metap
 		w.requestCheck(recorded.fromMs)
 	}
 	return older || newer, nil
+}
+
+// checkAfterReconnect checks the shards that may have followed the recorded token, if the process may
+// have been reverted since.
+func (w *watcher) checkAfterReconnect(recorded token) {
+	c := &pendingCheck{fromMs: recorded.fromMs}
+	if recorded.oldData {
+		c.fromMs = 0
+	}
+	c.precaution.Store(true)
+	if n := w.cfg.Reconnects(); n != w.reconnects && w.check.CompareAndSwap(nil, c) {
+		w.reconnects = n
+		wait.Signal(w.checkNeeded)
+	}
 }
 
 func (w *watcher) requestCheck(fromMs int64) {

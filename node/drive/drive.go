@@ -224,7 +224,7 @@ type Drive struct {
 	closeResult     chan error    // result of a close attempt, which may outlive the Close call
 	closeErr        error
 
-	onCommit atomic.Pointer[func(context.Context, id.Data)] // see ObserveCommits
+	onCommit atomic.Pointer[func(context.Context, id.Data) error] // see ObserveCommits
 
 	damageReports logLimiter // limits the rate of onCorruption
 }

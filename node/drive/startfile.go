@@ -33,7 +33,10 @@ func (d *Drive) WriteStartFile(content []byte) error {
 
 // ObserveCommits sets a function that is called after each new shard has become durable, and before
 // its Commit returns.
-func (d *Drive) ObserveCommits(observe func(context.Context, id.Data)) { d.onCommit.Store(&observe) }
+// If the function returns an error, the commit fails.
+func (d *Drive) ObserveCommits(observe func(context.Context, id.Data) error) {
+	d.onCommit.Store(&observe)
+}
 
 // inOwnDirectory calls op unless the drive is offline or its path now refers to another directory.
 func (d *Drive) inOwnDirectory(op func() error) error {

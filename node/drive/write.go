@@ -104,7 +104,7 @@ func (w *writer) commit(ctx context.Context, h shard.Header, payload []byte, onW
 		op.Kind, op.Shard = index.Put, h
 	}, onWritten)
 	if observe := w.d.onCommit.Load(); observe != nil && err == nil {
-		(*observe)(ctx, w.spec.Data)
+		err = (*observe)(ctx, w.spec.Data)
 	}
 	return w.d.classifyError(err)
 }

@@ -170,6 +170,12 @@ var plantedBugs = []plantedBug{
 	{"histories are not compared when a message arrives", "meta/history/verdict.go", " || h.Excludes(s.Last):", ":", "./meta/history", "TestVerdictsAgreeWithEntries -rapid.nofailfile"},
 	{"histories that yield are not kept", "meta/replica/kept.go", "return last.Index <= 1 ||", "return true ||", "./meta/replica", "TestAbandonedReplicasAreKeptOnlyIfTheyHaveChanges"},
 	{"histories that went back in time win elections", "meta/replica/election.go", "return committed.Index > r.history.Last.Index &&", "return false &&", "./meta/replica", "TestRestoredVoterDoesNotLeadBehindStandby"},
+	{"histories lose their last write after a minority is restored", "meta/replica/election.go", "&& l.hasNewerVoter(r)", "&& false", "./meta/replica", "TestLastWriteSurvivesRollbackOfMinority"},
+	{"histories are not completed at a clean stop", "meta/replica/shutdown.go", "l.sendDelayedAppends(matchAllReplicas)", "", "./meta/replica", "TestCleanStopLeavesLastWriteOnAllReplicas"},
+	{"histories admit a clone of a running process", "internal/roster/admission.go", "if isClone {", "if isClone && false {", "./internal/roster", "TestCloneWithSameProcessIDIsRejected"},
+	{"histories mix when a copy dials a starting node", "internal/roster/admission.go", "r.preferOwnJoinList(ctx, h)", "", "./internal/roster", "TestStartingNodeDoesNotJoinCopyThatDialsFirst"},
+	{"histories are not checked after a process was reverted", "cluster/restoreguard/watcher.go", "w.checkAfterReconnect(recorded)", "", "./cluster/restoreguard", "TestRevertedProcessChecksRecentShards"},
+	{"histories gain old shards without a token", "cluster/restoreguard/watcher.go", "(err == nil || kind", "(true || kind", "./cluster/restoreguard", "TestOldShardIsNotAcknowledgedWithoutToken"},
 	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
 }
