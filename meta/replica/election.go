@@ -8,6 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
+	"holdfast/internal/id"
 	"holdfast/meta/history"
 )
 
@@ -25,13 +26,17 @@ import (
 const aheadTTLTicks = 50
 
 // firstElectionTicks is how long after a start the voters compare their logs. It limits the delay if
-// the voter with the newest log cannot win. tailTTLTicks is how long a reported tail is valid.
-const firstElectionTicks, tailTTLTicks = 60, 15
+// a voter is offline, or the voter with the newest log cannot win. tailTTLTicks is how long a reported
+// tail is valid.
+const firstElectionTicks, tailTTLTicks = 80, 15
 
 // step passes m to Raft. If that starts an election, it replaces the election before any vote request
 // is sent (see sendRaftMessage).
 func (l *loop) step(r *replica, m *pb.Message) {
 	defer l.markDirty(r)
+	if t := m.GetType(); (t == pb.MsgPreVote || t == pb.MsgPreVoteResp) && l.awaitsTails(r) {
+		return
+	}
 	if t := m.GetType(); t != pb.MsgPreVoteResp && t != pb.MsgTimeoutNow {
 		_ = r.node.Step(m) // an error only means that Raft ignored the message
 		return
@@ -61,9 +66,24 @@ func (r *replica) tail() history.EntryID {
 	return r.st.LastID()
 }
 
+// awaitsFirstElection reports whether r is a voter that has just restarted, and has had no leader since.
+func (l *loop) awaitsFirstElection(r *replica) bool {
+	return l.tick < firstElectionTicks && r.initialTail.Index > 1 && r.tail() == r.initialTail && r.leaderContactTick == 0
+}
+
+// awaitsTails reports whether r must not take part in an election yet, because its node has crashed and
+// a voter has not reported its tail. After a clean stop, the tail of r would be complete.
+func (l *loop) awaitsTails(r *replica) bool {
+	isSilent := func(d id.Drive) bool {
+		return l.host.driveLoop(d) == nil && l.claims[claimKey{r.group, d}].claim == nil
+	}
+	return l.voteDelayUntil > 0 && l.awaitsFirstElection(r) && history.IsRandomTerm(r.hard.Term) &&
+		slices.ContainsFunc(r.config.MemberDrives(r.config.Voters()), isSilent)
+}
+
 // exchangeTails makes a voter that has just started exchange claims with the other voters.
 func (l *loop) exchangeTails(r *replica) {
-	if l.tick >= firstElectionTicks || r.initialTail.Index <= 1 || r.tail() != r.initialTail {
+	if !l.awaitsFirstElection(r) {
 		return
 	}
 	for _, d := range r.config.MemberDrives(r.config.Voters()) {

@@ -427,6 +427,7 @@ func TestLastWriteSurvivesRollbackOfMinority(t *testing.T) {
 							s.start(i) // a single server has no vote delay
 						} else {
 							s.startCrashed(i)
+							time.Sleep(1500 * time.Millisecond)
 						}
 					}
 					s.expectKeys("last", "never")
