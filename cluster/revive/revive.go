@@ -253,8 +253,10 @@ func detectQuorumLoss(g *raftgroup.GroupStatus) (LostGroup, bool) {
 		}
 	}
 	for _, one := range g.Replicas {
-		// This replica denies its vote to the best candidate, and cannot use that candidate's state.
-		if one.Stateless && one.First > best.Last+1 || !shareHistory(one.History, best.History) {
+		// A restored drive can hold a replica that the group has replaced since.
+		replaced := best.VoterIDs != nil && !slices.Contains(best.VoterIDs, one.RaftID)
+		// A replica with a later log denies its vote to the best candidate, and cannot use its state.
+		if replaced || one.Stateless && one.First > best.Last+1 || !shareHistory(one.History, best.History) {
 			vote = slices.DeleteFunc(vote, func(d id.Drive) bool { return d == one.Drive })
 		}
 	}

@@ -33,3 +33,15 @@ func TestRecoveryPlanUsesNewestOfVotersAndStandbys(t *testing.T) {
 		}
 	}
 }
+
+// The second drive was restored from a snapshot that precedes the replacement of its replica.
+func TestReplacedReplicaDoesNotCountTowardQuorum(t *testing.T) {
+	drives := []id.Drive{{1}, {2}, {3}}
+	plan, lost := detectQuorumLoss(&raftgroup.GroupStatus{Replicas: []raftgroup.ReplicaStatus{
+		{Drive: drives[0], RaftID: 1, Last: 9, LastTerm: 1, Voters: drives, VoterIDs: []uint64{1, 3, 4}},
+		{Drive: drives[1], RaftID: 2, Last: 5, LastTerm: 1, Voters: drives, VoterIDs: []uint64{1, 2, 3}},
+	}})
+	if !lost || plan.From != drives[0] {
+		t.Errorf("lost = %t, plan = %+v", lost, plan)
+	}
+}

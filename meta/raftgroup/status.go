@@ -117,6 +117,8 @@ type ReplicaStatus struct {
 	Voters      []id.Drive // drives of the voters in the replica's configuration
 	Gap         bool       // whether the log has a gap, which restricts voting; see gap.go
 	Failed      string     // the error that stopped the replica, if any
+	// VoterIDs lists the raft IDs of Voters. Releases up to 0.5.0 omit it, and so does a replica with a leader.
+	VoterIDs []uint64 `json:",omitempty"`
 	// Standbys lists the drives of the standbys in the replica's configuration.
 	Standbys []id.Drive `json:",omitempty"`
 	// LastChange is the time of the last change in the log. LastChange and History are set only if

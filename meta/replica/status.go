@@ -109,6 +109,7 @@ func (l *loop) groupStatuses() (statuses []raftgroup.GroupStatus) {
 		}}
 		if !r.isLeader() && !l.hasActiveLeader(r) {
 			g.Replicas[0].LastChange, g.Replicas[0].History = r.lastChangeTime(), new(r.history)
+			g.Replicas[0].VoterIDs = r.config.Voters()
 		}
 		statuses = append(statuses, g)
 	}
