@@ -37,9 +37,10 @@ func (p logPosition) less(q logPosition) bool {
 
 // logReader reads one of a drive's logs.
 type logReader struct {
-	fs   vfs.FS
-	dir  string
-	seed uint64
+	fs       vfs.FS
+	dir      string
+	identity string
+	seed     uint64
 	// damage is set if records that had been synced are unreadable or corrupt.
 	damage error
 }
@@ -47,7 +48,8 @@ type logReader struct {
 // newLogReader returns a reader for the named log in the given subdirectory. The record checksums
 // are seeded with the log name and the string form of the drive ID.
 func (d *Drive) newLogReader(name, subdirectory string) *logReader {
-	return &logReader{fs: d.fs, dir: filepath.Join(d.Path, subdirectory), seed: xxh3.HashString(d.ID.String() + "/" + name)}
+	identity := d.ID.String() + "/" + name
+	return &logReader{fs: d.fs, dir: filepath.Join(d.Path, subdirectory), identity: identity, seed: xxh3.HashString(identity)}
 }
 
 func (l *logReader) segmentPath(segment uint64) string {
@@ -79,9 +81,13 @@ func (l *logReader) walk(firstSegment uint64, visit func(p logPosition, kind uin
 		return err
 	}
 	sealed := true
+	first, _ := readFile(l.fs, filepath.Join(l.dir, "first")) // the file is optional
 	for _, s := range all {
 		if s < firstSegment {
 			continue
+		}
+		if string(first) == fmt.Sprintf("%020d %016x\n", s, xxh3.HashString(fmt.Sprint(l.identity, " ", s))) {
+			sealed, l.damage = true, nil // the earlier segments are left over from another copy
 		}
 		b, err := readFile(l.fs, l.segmentPath(s))
 		if err == nil && !sealed && bytes.HasPrefix(b, []byte(logMagic)) {
