@@ -60,7 +60,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	guard := &cluster.DeletionGuard{Metadata: c.meta, Status: s.groupStatus}
 	r, err := repair.New(repair.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, LocalDrives: c.storage.routes.All, Layout: s.directory,
-		Groups: host, Dial: dial, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		Groups: host, Dial: dial, IsHeld: s.held.Load, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
 		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading, Guard: guard, IsQuarantined: c.storage.hasQuarantinedReplica,
 		ScrubInterval: s.cfg.ScrubInterval, ScrubDrive: c.storage.opener.VerifyAndRepair, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect,
 	})
@@ -72,7 +72,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	}
 	b, err := rebalance.New(rebalance.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, Layout: s.directory, Repairs: r, Groups: host, Members: groupMembers,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, LeaderState: host.LeaderState, Now: s.cfg.Now, Logger: s.cfg.Logger,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, LeaderState: host.LeaderState, IsHeld: s.held.Load, Now: s.cfg.Now, Logger: s.cfg.Logger,
 	})
 	if err != nil {
 		return err
@@ -142,7 +142,7 @@ func (s *server) initMetadataBackups() (err error) {
 	st := s.core.storage
 	s.backups, err = metabackup.New(metabackup.Config{
 		Groups: st.host, View: s.directory.View, Off: s.cfg.NoMetadataBackup, Now: time.Now, Logger: s.cfg.Logger,
-		Dial: s.dialPeer, Kept: st.host.Kept,
+		Dial: s.dialPeer, Kept: st.host.Kept, OnHold: s.held.Store,
 		Drive: func(driveID id.Drive) (metabackup.Drive, bool) {
 			d, _ := st.routes.Drive(driveID)
 			local, ok := d.(metabackup.Drive)

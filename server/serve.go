@@ -72,6 +72,7 @@ type server struct {
 	accessLogs           *accesslog.Log
 	diagnostics          *diagnostics.Node
 	backups              *metabackup.Job
+	held                 atomic.Bool                     // see metabackup.Hold
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
 	jobs                 *jobs.Runner                    // nil until the system group has responded
 	restoreGuard         *restoreguard.Guard             // nil until the system group has responded
@@ -434,7 +435,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 			s.jobs.Run(ctx, growthRecorder.Job(), s.backups.Job(), imports.Job(), replication.Job(),
 				datacount.Job(c.meta, s.directory, c.storage.host, time.Now))
 		}
-		loops = append(loops, runJobs, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
+		loops = append(loops, runJobs, s.backups.WatchHolds, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
 		loops = append(loops, s.newBootstrap(ctx, engine, api, accessStore).Run)

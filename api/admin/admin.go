@@ -73,7 +73,7 @@ type Config struct {
 	Revival *revive.Reviver
 	// Recoveries completes recoveries. If nil, its endpoints are disabled.
 	Recoveries Recoveries
-	// Backups starts metadata backups. If nil, the metadata/backup endpoint is disabled.
+	// Backups starts metadata backups and holds. If nil, their endpoints are disabled.
 	Backups Backups
 	// Lost finds unreadable object versions. If nil, the endpoints for lost versions are disabled.
 	Lost LostVersionFinder
@@ -164,7 +164,7 @@ func (c *Config) routes() []*route {
 	add(c.Operator != nil, slices.Concat(statusRoutes(), layoutRoutes(), schemeRoutes(), taskRoutes())...)
 	add(c.Revival != nil, revivalRoutes()...)
 	add(c.Recoveries != nil, AcknowledgeRecoveries.route, EraseKeptReplicas.route)
-	add(c.Backups != nil, StartBackup.route)
+	add(c.Backups != nil, StartBackup.route, BeginHold.route, ConfirmHold.route, CheckHold.route, EndHold.route)
 	add(c.Lost != nil, lostRoutes()...)
 	add(c.Activity != nil, GetActivity.route)
 	add(c.Diagnostics != nil, diagnosticsRoutes()...)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"time"
 
-	"holdfast/cluster/metabackup"
 	"holdfast/cluster/operations"
 	"holdfast/identity/policy"
 )
@@ -20,11 +19,6 @@ type TaskOperator interface {
 	StartScrub(ctx context.Context, deep bool) (operations.StartResult, error)
 	SetScrubRate(ctx context.Context, bytesPerSecond int64) (operations.Settings, error)
 	SetScrubPaused(ctx context.Context, paused bool) (operations.Settings, error)
-}
-
-// Backups starts metadata backups. It is implemented by *metabackup.Job.
-type Backups interface {
-	Start(ctx context.Context) (metabackup.Request, error)
 }
 
 // Rate is the request of the endpoints that throttle a task.
@@ -109,8 +103,3 @@ var PauseScrub = declare("POST scrub/pause", policy.AdminHeal, func(ctx context.
 var ResumeScrub = declare("POST scrub/resume", policy.AdminHeal, func(ctx context.Context, c *call, _ None) (operations.Settings, error) {
 	return c.cfg.Operator.SetScrubPaused(ctx, false)
 })
-
-// StartBackup starts a metadata backup. The status reports its progress.
-var StartBackup = declare("POST metadata/backup", policy.AdminHeal, func(ctx context.Context, c *call, _ None) (metabackup.Request, error) {
-	return c.cfg.Backups.Start(ctx)
-}, asynchronous)

@@ -14,6 +14,6 @@ func Commands(cli *session.CLI) []*cobra.Command {
 	return []*cobra.Command{
 		newStatusCmd(cli), newJobsCmd(cli), newDriveCmd(cli), newNodeCmd(cli), newSchemeCmd(cli), newRebalanceCmd(cli),
 		newRepairCmd(cli), newScrubCmd(cli), newUpgradeCmd(cli), newMetadataCmd(cli), newReviveCmd(cli),
-		newLostCmd(cli), newSecretCmd(cli), newMasterKeyCmd(cli),
+		newBackupCmd(cli), newLostCmd(cli), newSecretCmd(cli), newMasterKeyCmd(cli),
 	}
 }

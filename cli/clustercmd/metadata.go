@@ -83,6 +83,10 @@ func BackUpMetadata(ctx context.Context, s *session.Session) error {
 	if err != nil {
 		return err
 	}
+	return waitForMetadataBackup(ctx, s, request.Time, s.JSON)
+}
+
+func waitForMetadataBackup(ctx context.Context, s *session.Session, requested time.Time, printJSON bool) error {
 	line := s.NewProgressLine()
 	defer line.Finish()
 	lastActive, lastText, confirming := time.Now(), "", false
@@ -90,7 +94,7 @@ func BackUpMetadata(ctx context.Context, s *session.Session) error {
 		if st.Backup == nil {
 			return true, errors.New("this node does not report metadata backups; upgrade it, or use another --endpoint")
 		}
-		text, done, err := checkBackupProgress(st.Backup, request.Time)
+		text, done, err := checkBackupProgress(st.Backup, requested)
 		if st.Backup.Running || text != lastText {
 			lastActive, lastText = time.Now(), text
 		}
@@ -102,7 +106,10 @@ func BackUpMetadata(ctx context.Context, s *session.Session) error {
 			done, err = true, errors.New(`the backup has stopped, because a group has no leader or a node restarted; `+
 				`check "holdfast admin status" and run the command again`)
 		}
-		return done, errors.Join(s.Print(st.Backup, func() { line.Show(text) }), err)
+		if line.Show(text); printJSON {
+			err = errors.Join(s.PrintJSON(st.Backup), err)
+		}
+		return done, err
 	})
 }
 

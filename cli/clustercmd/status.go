@@ -150,6 +150,9 @@ func printHealthSummary(w *display.Screen, s *operations.Status) {
 	w.PrintField("Scrub", formatScrubSummary(&s.Scrub))
 	if s.Backup != nil {
 		w.PrintField("Backup", formatBackupSummary(s.Backup))
+		if s.Backup.Hold != nil {
+			w.PrintField("Hold", formatHold(s.Backup.Hold))
+		}
 	}
 	w.PrintField("Leaders", formatLeaders(s.Groups))
 }

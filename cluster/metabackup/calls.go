@@ -52,7 +52,9 @@ type call struct {
 	Offset int64     `json:"offset"`
 	Bucket id.Bucket `json:"bucket,omitzero"`
 	Kept   bool      `json:"kept,omitempty"` // see Copy
-	data   []byte
+	// Hold turns opList into a call for the node's hold. Older releases ignore it, and report no hold.
+	Hold *holdCall `json:"hold,omitempty"`
+	data []byte
 }
 
 // Service handles calls from other nodes. It is registered before the Job exists.
@@ -87,6 +89,9 @@ func (s *Service) serve(ctx context.Context, request *wrapperspb.BytesValue) (*w
 func (j *Job) handle(ctx context.Context, c *call) (*Report, error) {
 	switch c.Op {
 	case opList:
+		if c.Hold != nil {
+			return j.changeHold(ctx, c.Hold)
+		}
 		j.scanDrives(ctx)
 		return j.Report(), nil
 	case opRead:

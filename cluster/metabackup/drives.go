@@ -94,6 +94,9 @@ func (j *Job) changeFile(ctx context.Context, c *call) error {
 	if j.cfg.Off {
 		return errors.New("metadata backups are turned off on this node")
 	}
+	if c.Op != opAbort && j.isFrozen() {
+		return errHeld
+	}
 	if c.Op != opAbort && j.isQuarantined(c.Drive) {
 		return errors.New("the drive has quarantined metadata")
 	}
@@ -169,7 +172,7 @@ func (j *Job) scan(drive id.Drive, fsys vfs.FS, dir string) {
 // Report returns the state of this node as of the last scan. It does not access the drives.
 func (j *Job) Report() *Report {
 	j.mu.Lock()
-	r := &Report{Off: j.cfg.Off, Started: j.started, Failures: maps.Clone(j.failures)}
+	r := &Report{Off: j.cfg.Off, Started: j.started, Failures: maps.Clone(j.failures), Hold: j.hold.Load()}
 	if j.running != nil {
 		r.Running = new(*j.running)
 	}

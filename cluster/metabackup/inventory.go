@@ -35,6 +35,8 @@ type Report struct {
 	// backups may belong to such a history, and are neither counted nor changed.
 	HasKept     bool       `json:"has_kept,omitempty"`
 	Quarantined []id.Drive `json:"quarantined,omitempty"`
+	// Hold is the node's latest hold.
+	Hold *Hold `json:"hold,omitempty"`
 	// Rows is the only field of a response to opRead.
 	Rows *keyUseRows `json:"rows,omitempty"`
 }

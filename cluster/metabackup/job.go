@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -43,6 +44,10 @@ type Groups interface {
 // Drive gives access to the directory of a local drive. It is implemented by *drive.Drive.
 type Drive interface {
 	UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) error) error
+	Hold(ctx context.Context) error
+	CheckHold() error
+	MarkHeld(since time.Time) error
+	Release()
 }
 
 // Config configures a Job.
@@ -55,6 +60,8 @@ type Config struct {
 	Kept func(id.Drive) []raftgroup.KeptReplica
 	// Dial returns a connection to another node. It is never called on a standalone server.
 	Dial func(address string) grpc.ClientConnInterface
+	// OnHold, if set, is called when a hold starts or ends on this node.
+	OnHold func(held bool)
 	// Off stops this node from writing, storing and deleting backups. It still reports its files.
 	Off    bool
 	Now    func() time.Time
@@ -66,6 +73,8 @@ type Job struct {
 	cfg     Config
 	started time.Time
 	wake    chan struct{}
+	hold    atomic.Pointer[Hold] // the latest hold, or nil
+	local   localHold
 
 	mu        sync.Mutex
 	drives    map[id.Drive]*localDrive
@@ -82,9 +91,13 @@ func New(cfg Config) (*Job, error) {
 	if cfg.Kept == nil {
 		cfg.Kept = func(id.Drive) []raftgroup.KeptReplica { return nil }
 	}
+	if cfg.OnHold == nil {
+		cfg.OnHold = func(bool) {}
+	}
 	return &Job{
 		cfg: cfg, started: cfg.Now(), wake: make(chan struct{}, 1),
 		drives: map[id.Drive]*localDrive{}, failures: map[uint32]Failure{},
+		local: localHold{busy: make(chan struct{}, 1), started: make(chan struct{}, 1)},
 	}, nil
 }
 
@@ -113,7 +126,7 @@ func (j *Job) serveGroups(ctx context.Context) (err error) {
 	scheduled := j.cfg.Now().Sub(j.started).Abs() >= startDelay
 	recent := j.cfg.Now().Sub(requested) < retryDelay
 	var inv *inventory
-	for group := uint32(0); group <= j.cfg.Groups.Groups() && ctx.Err() == nil; group++ {
+	for group := uint32(0); group <= j.cfg.Groups.Groups() && ctx.Err() == nil && !j.isFrozen(); group++ {
 		leader := j.cfg.Groups.IsLeader(group)
 		if !recent && !(leader && scheduled) {
 			continue
@@ -168,6 +181,11 @@ func (j *Job) Start(ctx context.Context) (Request, error) {
 	inv := j.collect(ctx)
 	if reason := inv.disabledReason(); reason != "" {
 		return Request{}, kind.New(kind.InvalidArgument, "cannot back up the metadata: %s", reason)
+	}
+	for _, r := range inv.reports {
+		if r != nil && r.Hold.IsActive() && r.Hold.Ready {
+			return Request{}, kind.Wrap(kind.Conflict, errHeld, "cannot back up the metadata")
+		}
 	}
 	// The clocks of the nodes differ, so choose a time that no earlier backup can satisfy.
 	var r Request

@@ -38,11 +38,13 @@ type testCluster struct {
 	index    uint64
 	size     int
 	readErr  error
+	holds    [9]testHold
 }
 
 type testDrive struct {
 	fs  vfs.FS
 	dir string
+	*testHold
 }
 
 func (d testDrive) UseDirectory(_ int64, use func(vfs.FS, string) error) error {
@@ -93,8 +95,10 @@ func withCluster(t *testing.T, test func(*testCluster)) {
 			}
 			job, _ := New(Config{
 				Groups: c, Now: time.Now, Logger: slog.New(slog.DiscardHandler), View: func() *cluster.View { return c.viewFrom(n) },
-				Dial:  func(address string) grpc.ClientConnInterface { return testConn{c: c, address: address} },
-				Drive: func(d id.Drive) (Drive, bool) { return testDrive{c.fs, c.view.Drives[d[0]].Status.Path}, d[0]/3 == n },
+				Dial: func(address string) grpc.ClientConnInterface { return testConn{c: c, address: address} },
+				Drive: func(d id.Drive) (Drive, bool) {
+					return testDrive{c.fs, c.view.Drives[d[0]].Status.Path, &c.holds[d[0]]}, d[0]/3 == n
+				},
 			})
 			c.jobs = append(c.jobs, job)
 		}

@@ -32,6 +32,8 @@ type Status struct {
 	// Disabled explains why some or all nodes write no backups.
 	Disabled string        `json:"disabled,omitempty"`
 	Groups   []GroupStatus `json:"groups"`
+	// Hold is set while any node keeps a hold.
+	Hold *Hold `json:"hold,omitempty"`
 }
 
 // GroupStatus describes the last backup of a group.
@@ -66,6 +68,9 @@ func Summarize(view *cluster.View, groups int, reports map[id.Node]*Report, now 
 	for _, r := range reports {
 		if r == nil {
 			continue
+		}
+		if r.Hold.IsActive() {
+			s.Hold = r.Hold
 		}
 		lastStart = later(lastStart, r.Started)
 		for _, c := range r.Copies {

@@ -48,6 +48,8 @@ type Config struct {
 	// ReclaimAfter is how long the old copy of a moved shard is kept. Readers that looked up the
 	// shard before the move may still need that copy. The default is 1 minute.
 	ReclaimAfter time.Duration
+	// IsHeld, if set, reports whether a backup has paused moves and deletions.
+	IsHeld func() bool
 	// StandbyLag returns how far a group's standbys lag behind; see replica.Host.StandbyLag. If it
 	// is not nil, the lag is added to ReclaimAfter, because a group that is recovered from a
 	// standby may still reference the old copy.
@@ -70,6 +72,9 @@ func (c *Config) validate() error {
 		return err
 	}
 	c.ReclaimAfter = cmp.Or(c.ReclaimAfter, time.Minute)
+	if c.IsHeld == nil {
+		c.IsHeld = func() bool { return false }
+	}
 	if c.StandbyLag == nil {
 		c.StandbyLag = func(uint32) time.Duration { return 0 }
 	}

@@ -81,6 +81,9 @@ func (r *Rebalancer) leftoverLoop(ctx context.Context) {
 // confirm both, it leaves the copy to the orphan sweep.
 func (r *Rebalancer) deleteLeftovers(ctx context.Context) {
 	for page := range slices.Chunk(r.leftovers.listExpired(r.cfg.Now(), r.cfg.StandbyLag), shardmove.PageSize) {
+		if r.cfg.IsHeld() {
+			return
+		}
 		byGroup := map[uint32][]leftover{}
 		for _, x := range page {
 			byGroup[x.shard.Data.Group()] = append(byGroup[x.shard.Data.Group()], x)

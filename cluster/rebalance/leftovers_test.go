@@ -105,3 +105,21 @@ func TestLeftoversAreKeptUntilStandbyHasTheMove(t *testing.T) {
 		}
 	})
 }
+
+func TestHoldPausesMoves(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, scheme42, 3, 3)
+		w.putObjects(10, 30_000)
+		leaving, end := w.layout.View().Drives[1].ID, time.Now().Add(2*time.Minute)
+		before, cfg := w.bytesByDrive()[leaving], w.config()
+		cfg.IsHeld = func() bool { return time.Now().Before(end) }
+		w.layout.updateDrive(leaving, func(d *cluster.DriveView) { d.State = metapb.Drive_DRAINING })
+		_, stop := w.start(cfg)
+		defer stop()
+		time.Sleep(time.Until(end) - time.Second)
+		if left := w.bytesByDrive()[leaving]; left != before {
+			t.Errorf("during the hold, %d of %d bytes are left", left, before)
+		}
+		w.waitFor("empty", func() bool { return w.bytesByDrive()[leaving] == 0 })
+	})
+}

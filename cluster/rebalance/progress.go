@@ -214,7 +214,7 @@ func (r *Rebalancer) Progress() Progress {
 	p, done := r.sumLocked(led, key), &r.progress
 	p.MovedShards, p.MovedBytes, p.MinBytes = done.MovedShards, done.MovedBytes, done.MinBytes
 	p.Reencode.Count, p.Reencode.Bytes = done.Reencode.Count, done.Reencode.Bytes
-	p.Layout, p.Paused, p.Limit = drives.View.Version, r.paused(), r.rateLimit()
+	p.Layout, p.Paused, p.Limit = drives.View.Version, r.settings().GetRebalancePaused(), r.rateLimit()
 	p.BytesPerSecond, p.Reencode.BytesPerSecond = r.meter.Rate(r.cfg.Now()), r.reencodeMeter.Rate(r.cfg.Now())
 	if p.BytesPerSecond > 0 && p.LeftBytes > 0 && !p.Paused {
 		p.Eta = time.Duration(float64(p.LeftBytes) / float64(p.BytesPerSecond) * float64(time.Second)).Round(time.Second)

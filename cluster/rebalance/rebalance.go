@@ -139,7 +139,7 @@ func (r *Rebalancer) coordinator() shardmove.Coordinator {
 
 func (r *Rebalancer) settings() *metapb.Settings { return r.driveSets.Current().View.Settings }
 
-func (r *Rebalancer) paused() bool { return r.settings().GetRebalancePaused() }
+func (r *Rebalancer) paused() bool { return r.settings().GetRebalancePaused() || r.cfg.IsHeld() }
 
 func (r *Rebalancer) policy() erasure.Policy { return r.driveSets.Current().View.SchemePolicy() }
 

@@ -37,6 +37,9 @@ func (r *reaper) newTask(group uint32) jobs.Task {
 	var counted int64 // the group's part of Stats.Garbage
 	count := func(n int64) { r.updateStats(func(s *Stats) { s.Garbage, counted = s.Garbage+n-counted, n }) }
 	step := func(ctx context.Context) error {
+		if r.cfg.isHeld() {
+			return jobs.ErrPaused
+		}
 		if r.backlogFlushDue(group) {
 			delete(r.empty, group)
 		}
@@ -109,7 +112,9 @@ func (r *reaper) deleteGarbagePage(ctx context.Context, page []*metapb.DataRecor
 			}
 		}
 	}
-	if err := r.hung.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil {
+	if err := r.hung.DeleteShards(ctx, r.cfg.Drives, byDrive); err != nil && r.cfg.isHeld() {
+		return nil, jobs.ErrPaused
+	} else if err != nil {
 		jobs.Warn(ctx, fmt.Errorf("some shards are left to the sweep: %w", err))
 	}
 	return ids, ctx.Err()

@@ -77,6 +77,8 @@ type Config struct {
 	Guard *cluster.DeletionGuard
 	// IsQuarantined, if set, reports whether a local drive must keep all of its shards.
 	IsQuarantined func(id.Drive) bool
+	// IsHeld, if set, reports whether a backup has paused the deletion of shards.
+	IsHeld func() bool
 	// StandbyLag returns how far a group's standbys lag behind; see replica.Host.StandbyLag. If it
 	// is not nil, the lag is added to ReclaimAfter.
 	StandbyLag func(group uint32) time.Duration
@@ -111,6 +113,8 @@ type Config struct {
 	Now        func() time.Time
 	Logger     *slog.Logger
 }
+
+func (c *Config) isHeld() bool { return c.IsHeld != nil && c.IsHeld() }
 
 func (c *Config) validate() error {
 	c.Guard = cmp.Or(c.Guard, &cluster.DeletionGuard{Metadata: c.Metadata})

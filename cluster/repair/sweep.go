@@ -188,7 +188,7 @@ func (r sweeper) deleteOrphans(ctx context.Context, d id.Drive, group uint32, su
 	if err == nil {
 		orphans, err = r.existingShards(ctx, d, orphans)
 	}
-	if err != nil || len(orphans) == 0 || r.isQuarantined(d) {
+	if err != nil || len(orphans) == 0 || r.isQuarantined(d) || r.cfg.isHeld() {
 		return err
 	}
 	// The shards may belong to objects that a recovery lost, and that can still be rescued.

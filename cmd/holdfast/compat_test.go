@@ -175,6 +175,10 @@ GET lost?bucket=history&after=
 POST lost/give-up?bucket=history&cluster={cluster}
 GET metadata
 POST metadata/backup
+POST backup/hold/begin?id=a&expires=1h
+!POST backup/hold/confirm?id=b
+!GET backup/hold?id=a
+POST backup/hold/end?id=a
 POST metadata/acknowledge?code=none
 POST metadata/erase?drive={drive}&code=none
 !GET ldap/check?user=ann
@@ -265,6 +269,8 @@ audit search --bucket history --operation PutObject
 lost
 revive
 metadata backup
+backup begin
+backup end
 jobs
 !ldap check ann
 drive list

@@ -17,7 +17,6 @@ import (
 // key is a package or one of its declarations: "seal", "seal.Context" or "seal.Context.Header".
 func allowedUnreachable() map[string]string {
 	return map[string]string{
-		"node/drive.Drive.MarkHeld": "the entry point for a backup hold",
 
 		"api/intake.Intake.InUse":         "API tests check that memory is released",
 		"identity/sigv4.Presign":          "tests of several packages sign URLs as clients do",

@@ -17,9 +17,7 @@ func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) e
 	}
 	defer d.endOp()
 	if newBytes > 0 {
-		d.KeepFree(3*d.space.reserve + newBytes) // stay ahead of the next calls
-		check := func() error { return d.checkSpareSpace(newBytes) }
-		if err := d.collectWhile(context.Background(), func() bool { return check() != nil }, check); err != nil {
+		if err := d.collectSpareSpace(newBytes); err != nil {
 			return err
 		}
 		if err := d.space.allocate(newBytes, false); err != nil {
@@ -28,4 +26,11 @@ func (d *Drive) UseDirectory(newBytes int64, use func(fsys vfs.FS, dir string) e
 		defer d.space.recordWritten(newBytes)
 	}
 	return use(d.cfg.FS, d.cfg.Path)
+}
+
+// collectSpareSpace is like checkSpareSpace, but waits for the collector if necessary.
+func (d *Drive) collectSpareSpace(n int64) error {
+	d.KeepFree(3*d.space.reserve + n) // stay ahead of the next calls
+	check := func() error { return d.checkSpareSpace(n) }
+	return d.collectWhile(context.Background(), func() bool { return check() != nil }, check)
 }

@@ -226,6 +226,8 @@ type Drive struct {
 
 	onCommit atomic.Pointer[func(context.Context, id.Data) error] // see ObserveCommits
 
+	hold atomic.Pointer[error] // nil without a hold; otherwise the result of CheckHold
+
 	damageReports logLimiter // limits the rate of onCorruption
 }
 

@@ -96,7 +96,7 @@ func (c *collector) run(ctx context.Context) {
 
 // collectOnce collects the emptiest eligible segment. It returns false if there is none.
 func (d *Drive) collectOnce(ctx context.Context) (bool, error) {
-	if err := d.Failed(); err != nil {
+	if err := d.Failed(); err != nil || d.isHeld() {
 		return false, err
 	}
 	d.updateCollectable()

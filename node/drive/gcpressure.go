@@ -77,7 +77,7 @@ type gcPacer struct {
 // the number of bytes to read ahead.
 func (p *gcPacer) pace(ctx context.Context) int64 {
 	p.turn.end()
-	if p.d.space.isCollectionUrgent() {
+	if p.d.space.isCollectionUrgent() || p.d.isHeld() { // Hold waits for this segment
 		p.turn = diskTurn{}
 		return idleLookahead
 	}

@@ -311,6 +311,9 @@ func (d *Drive) Delete(ctx context.Context, shards []node.Shard) error {
 	if d.cfg.KeepShards != nil && d.cfg.KeepShards(d.ID()) {
 		return kind.New(kind.Conflict, "drive: %s keeps its shards until its quarantined metadata is erased", d.cfg.Path)
 	}
+	if d.isHeld() {
+		return kind.New(kind.Conflict, "drive: %s keeps its shards until the backup has ended", d.cfg.Path)
+	}
 	if err := d.beginOp(); err != nil {
 		return err
 	}

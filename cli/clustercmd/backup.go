@@ -1,0 +1,167 @@
+package clustercmd
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holdfast/api/admin"
+	"holdfast/cli/cmdline"
+	"holdfast/cli/display"
+	"holdfast/cli/session"
+	"holdfast/cluster/metabackup"
+)
+
+// defaultHoldDuration is less than a day, so that a killed job does not block the next night's job.
+const defaultHoldDuration = 12 * time.Hour
+
+func newBackupCmd(cli *session.CLI) *cobra.Command {
+	return cmdline.Group("backup", "Make a copy of the running store's directories complete",
+		`These commands start a hold, during which no shard is deleted or moved, and write a metadata backup.
+Any program can then copy the data directories while clients keep writing. Copy the directories of
+all nodes during one hold, and do not exclude *.log files, which contain object data.
+
+A hold ends early if it expires, a drive is nearly full or goes offline, or a node restarts.`,
+		"  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar /data",
+		newBackupRunCmd(cli), newBackupBeginCmd(cli), newBackupEndCmd(cli))
+}
+
+func expiresFlag(cmd *cobra.Command) *time.Duration {
+	d := new(time.Duration)
+	cmdline.DurationVar(cmd.Flags(), d, "expires", defaultHoldDuration, "end the hold after this time, at most 7d")
+	return d
+}
+
+func newBackupRunCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "run PROGRAM...",
+		Short: "Run a backup program during a hold",
+		Long: `Starts a hold, runs the program with its arguments, and ends the hold. The program inherits standard
+input and output. This command prints only to standard error.
+
+Files still grow during a hold, and files that a restore does not need can vanish. GNU tar then exits
+with 1, and rsync with 24. Pass that number to --allow-exit.
+
+Exit status: 0 if the program succeeded and all nodes kept the hold throughout; 1 otherwise.`,
+		Example: `  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar /data
+  holdfast admin backup run --allow-exit 24 -- rsync -a --delete /data/ /backup/data/`,
+	}
+	expires := expiresFlag(cmd)
+	allowed := cmd.Flags().IntSlice("allow-exit", nil, "exit `status` of the program that also counts as success; repeatable")
+	cmd.Flags().SetInterspersed(false)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if _, err := exec.LookPath(args[0]); err != nil {
+			return fmt.Errorf("cannot run the backup program: %w", err)
+		}
+		program := exec.CommandContext(cmd.Context(), args[0], args[1:]...)
+		program.Stdin, program.Stdout, program.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
+		program.Cancel = func() error { return program.Process.Signal(syscall.SIGTERM) }
+		cmd.SetOut(cmd.ErrOrStderr()) // the program may write an archive to standard output
+		return cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
+			holdID, err := beginHold(ctx, s, *expires)
+			if err != nil {
+				return err
+			}
+			if err := cmp.Or(runBackupProgram(program, *allowed), ctx.Err()); err != nil {
+				return errors.Join(fmt.Errorf("the backup failed: %w", err), releaseHold(ctx, s, holdID))
+			}
+			return endHold(ctx, s, holdID)
+		})(cmd, args)
+	}
+	return cmd
+}
+
+// runBackupProgram returns an error unless the program exits with 0 or an allowed status. No status is
+// allowed by default, because BusyBox and BSD tar use 1 for fatal errors.
+func runBackupProgram(program *exec.Cmd, allowed []int) error {
+	err := program.Run()
+	status, name := program.ProcessState.ExitCode(), filepath.Base(program.Path)
+	switch {
+	case err == nil, status > 0 && slices.Contains(allowed, status):
+		return nil
+	case name == "tar" && status == 1, name == "rsync" && status == 24:
+		return fmt.Errorf("%s: %w; if it reported only changed or vanished files, add --allow-exit %d", name, err, status)
+	}
+	return fmt.Errorf("%s: %w", name, err)
+}
+
+func newBackupBeginCmd(cli *session.CLI) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "begin",
+		Short: "Start a hold, from a hook that runs before a backup",
+		Long: `Starts a hold, and returns when the data directories can be copied. Run "holdfast admin backup end"
+after the copy. Only one hold can exist at a time. With --json, the command prints only the hold.`,
+		Example: "  holdfast admin backup begin --expires 2h",
+	}
+	expires := expiresFlag(cmd)
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
+		_, err := beginHold(ctx, s, *expires)
+		return err
+	})
+}
+
+func newBackupEndCmd(cli *session.CLI) *cobra.Command {
+	return cli.Command(&cobra.Command{
+		Use:   "end [ID]",
+		Short: "End a hold, and check that it was kept",
+		Long: `Ends the hold with the ID that "holdfast admin backup begin" printed, or else the latest hold. Pass
+the ID if several jobs back up this cluster, because the latest hold may belong to another job.
+
+Exit status: 0 if all nodes kept the hold throughout; 1 otherwise.`,
+		Example: "  holdfast admin backup end",
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		return endHold(ctx, s, cmp.Or(args...))
+	})
+}
+
+// beginHold starts a hold, waits until the drives can be copied, and returns the hold's ID.
+func beginHold(ctx context.Context, s *session.Session, expires time.Duration) (string, error) {
+	holdID := strings.ToLower(rand.Text()[:12])
+	h, err := admin.BeginHold.Call(ctx, s.Client, admin.NewHold{ID: holdID, Expires: expires})
+	if err == nil {
+		err = waitForMetadataBackup(ctx, s, h.Backup, false)
+	}
+	if err == nil {
+		h, err = admin.ConfirmHold.Call(ctx, s.Client, admin.HoldID{ID: holdID})
+	}
+	if err != nil {
+		_ = releaseHold(ctx, s, holdID) // its error would repeat err
+		return "", fmt.Errorf("cannot start the backup: %w", err)
+	}
+	return holdID, s.PrintResult(h, "Hold %s lasts until %s. The backup must include:\n  %s", h.ID, display.Timestamp(h.Expires), strings.Join(h.Drives, "\n  "))
+}
+
+// endHold ends a hold, and returns an error unless it was kept until then.
+func endHold(ctx context.Context, s *session.Session, holdID string) error {
+	h, err := admin.CheckHold.Call(ctx, s.Client, admin.HoldID{ID: holdID})
+	if err != nil {
+		err = fmt.Errorf("the backup may be incomplete, and must be repeated: %w", err)
+	}
+	if err := errors.Join(err, releaseHold(ctx, s, cmp.Or(h.ID, holdID))); err != nil {
+		return err
+	}
+	return s.PrintResult(h, "The hold was kept on %s. A copy of all data directories during the hold is complete as of %s.",
+		display.Plural(len(h.Drives), "drive"), display.Timestamp(h.Started))
+}
+
+// releaseHold ends a hold, even if the command has been interrupted.
+func releaseHold(ctx context.Context, s *session.Session, holdID string) error {
+	if _, err := admin.EndHold.Call(context.WithoutCancel(ctx), s.Client, admin.HoldID{ID: holdID}); err != nil {
+		return fmt.Errorf(`cannot end the hold; if the status still shows it, run "holdfast admin backup end": %w`, err)
+	}
+	return nil
+}
+
+func formatHold(h *metabackup.Hold) string {
+	return fmt.Sprintf("backup %s has paused deletions and moves since %s; expires %s", h.ID, display.Timestamp(h.Started), display.Timestamp(h.Expires))
+}
