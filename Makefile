@@ -32,7 +32,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long backup receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -40,7 +40,7 @@ build:
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race clients minio-diff faults media receivers bytes walk worst cluster sites rescue rolling
-check-long: PARTS := limits race-all rabbitmq vault firefox clients-all faults media-long sites sites-upgrade sites-sse-c rolling old-drives \
+check-long: PARTS := limits race-all rabbitmq vault firefox clients-all faults media-long backup sites sites-upgrade sites-sse-c rolling old-drives \
 	cluster-all cluster-long power refill ssd grow seeds histories fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
 check-long: export TEST_LIMITS := 1
 
@@ -175,6 +175,10 @@ media:
 
 media-long:
 	go run ./scripts/faults media --for 30m
+
+# Copies running stores with tar, rsync and restic, and restores each copy.
+backup:
+	go run ./scripts/faults backup
 
 # Makes event targets and replication destinations fail in turn. Ten rounds cover every failure
 # mode.

@@ -49,6 +49,8 @@ var guarantees = []guarantee{
 		harnessCommand + "grow", harnessCommand + "grow"},
 	{"rescue", "Given the remaining drives of a failed cluster, the rescue command recovers, byte for byte, exactly those versions that still have their metadata and enough shards.",
 		harnessCommand + "rescue --rounds 4 --changes 60", harnessCommand + "rescue --rounds 100 --changes 1000"},
+	{"live-backups", "A copy that tar, rsync or restic takes during a hold restores every version that was acknowledged before the hold.",
+		harnessCommand + "backup --restores 3 --unannounced 1", harnessCommand + "backup"},
 	{"listings", "A paginated listing includes every key that was written and no key that was deleted.",
 		"go test -tags integration ./object ./meta/fsm -run 'TestListingsIncludeCompletedWrites|MatchesNaiveListing'", "go test -tags integration ./meta/fsm -run TestListMatchesNaiveListing -timeout 0 -rapid.checks 100000"},
 	{"stale-reads", "A leader that was paused or partitioned never serves stale reads.",
@@ -108,6 +110,8 @@ func commandRequirements(command string) (requirements []requirement) {
 		return walkRequirements()
 	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "grow") || strings.HasPrefix(args, "bytes")):
 		return clusterRequirements(false)
+	case ours && strings.HasPrefix(args, "backup"):
+		return backupRequirements()
 	case ours && strings.HasPrefix(args, "media"):
 		return mediaRequirements()
 	case ours && strings.HasPrefix(args, "cluster"):

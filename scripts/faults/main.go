@@ -35,6 +35,7 @@
 //	go run ./scripts/faults sites                cut the link between two replicating clusters for minutes
 //	                                             (--upgrade: upgrade them from the previous release, one at a time;
 //	                                             --sse-c: replicate and rotate SSE-C objects, then lose a site)
+//	go run ./scripts/faults backup               copy running stores with tar, rsync and restic, and restore them
 //	go run ./scripts/faults rescue --rounds 8    kill a cluster, remove drives, and recover objects from the rest
 //	                                             (--old release: use drives written by the previous release)
 //	go run ./scripts/faults worst                recover a cluster from losing half of its nodes, losing its secret, and
@@ -120,7 +121,7 @@ func main() {
 
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "media": mediaMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "backup": backupMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "media": mediaMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Subcommand: steps.Exec, disk.ServerSubcommand: disk.Serve, receivers.KafkaSubcommand: receivers.RunKafka,
 	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }

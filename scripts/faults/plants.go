@@ -79,6 +79,7 @@ var plantedBugs = []plantedBug{
 	{"object is replicated without the rule author's decrypt permission", "exchange/replicator/delivery.go", "err == nil && !allowed {", "err == nil && !allowed && false {", "./exchange/replicator", "TestReplicationRequiresKMSDecryptPermission"},
 	{"shards of a failed write are not deleted", "object/body.go", "if p == nil || p.Placement == nil {", "if true {", "./object", "TestConcurrentCompleteAndAbortHaveOneWinner"},
 	{"lifecycle rule hides a version it never evaluated", "cluster/lifecycle/keys.go", ", &metapb.Condition{IfVersion: c.VersionId}", ", nil", "./cluster/lifecycle", "TestConcurrentOverwriteIsNotExpired"},
+	{"shard log is collected during a backup", "node/drive/gc.go", " || d.isHeld()", "", "./node/drive", "TestHoldKeepsShardsAndSegments"},
 	{"large shard is not synced", "node/drive/blob/writeback.go", "w.file.file.Sync()", "error(nil)", harnessPkg, "walk --short --fault power --only large"},
 	{"shard files are not closed", "node/drive/blob/write.go", "return w.file.file.Close()\n}\n\n// Abort", "return nil\n}\n\n// Abort", "./node/drive/blob", "TestCommitClosesFile"},
 	{"repair writes a shard at the wrong index", "erasure/fanout/rebuild.go", "b.want[i] = true", "b.want[(i+1)%len(b.want)] = true", "./erasure/fanout", "TestRebuildRestoresEveryShard"},

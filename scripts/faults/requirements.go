@@ -23,11 +23,12 @@ const (
 	needDocker      requirement = "docker"
 	needBtrfs       requirement = "btrfs"
 	needFaultyDisks requirement = "faulty disks"
+	needBackupTools requirement = "backup tools"
 )
 
 // allRequirements returns every requirement, in display order.
 func allRequirements() []requirement {
-	return []requirement{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs, needFaultyDisks}
+	return []requirement{needNamespaces, needPowerCuts, needSteps, needStrace, needDocker, needBtrfs, needFaultyDisks, needBackupTools}
 }
 
 // probe returns an error if this machine does not meet the requirement.
@@ -41,6 +42,10 @@ func (r requirement) probe() error {
 		return disk.ProbeBtrfs()
 	case needFaultyDisks:
 		return disk.ProbeArray()
+	case needBackupTools:
+		_, rsync := exec.LookPath("rsync")
+		_, restic := exec.LookPath("restic")
+		return errors.Join(rsync, restic)
 	case needSteps:
 		return steps.Probe()
 	case needStrace:

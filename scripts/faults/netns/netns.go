@@ -89,6 +89,9 @@ func (n *Net) Heal(ctx context.Context, h *Host) error {
 // Command returns a command that runs the named program on the host. The resulting process is the
 // program itself, not a wrapper.
 func (h *Host) Command(name string, args ...string) *exec.Cmd {
+	if strings.HasPrefix(h.IP, "127.") { // a loopback address needs no separate namespace
+		return exec.Command(name, args...)
+	}
 	return exec.Command("ip", append([]string{"netns", "exec", h.Name, name}, args...)...)
 }
 
