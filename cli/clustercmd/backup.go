@@ -50,11 +50,12 @@ func newBackupRunCmd(cli *session.CLI) *cobra.Command {
 input and output. This command prints only to standard error.
 
 Files still grow during a hold, and files that a restore does not need can vanish. GNU tar then exits
-with 1, and rsync with 24. Pass that number to --allow-exit.
+with 1, and rsync with 24. Pass that number to --allow-exit. With rsync and restic, exclude the
+directories badger and raft, which a copy during a hold does not need.
 
 Exit status: 0 if the program succeeded and all nodes kept the hold throughout; 1 otherwise.`,
 		Example: `  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar /data
-  holdfast admin backup run --allow-exit 24 -- rsync -a --delete /data/ /backup/data/`,
+  holdfast admin backup run --allow-exit 24 -- rsync -a --exclude badger --exclude raft /data /backup`,
 	}
 	expires := expiresFlag(cmd)
 	allowed := cmd.Flags().IntSlice("allow-exit", nil, "exit `status` of the program that also counts as success; repeatable")

@@ -28,12 +28,13 @@ import (
 type backupTool struct{ name, backUp, heldFlags, harmlessExit, restore string }
 
 func backupTools() []backupTool {
+	const exclude = " --exclude badger --exclude raft"
 	const restic = "RESTIC_PASSWORD=test restic --quiet --no-cache --repo restic "
 	return []backupTool{
 		{"tar", "tar --checkpoint=800 --checkpoint-action=sleep=1 -cf live.tar live", "", "1", "tar -xf live.tar -C drill"},
 		// Without --delete, the target accumulates obsolete files.
-		{"rsync", "rsync -a --bwlimit=5m live rsync/", "", "24", "rsync -a rsync/ drill/"},
-		{"restic", "[ -d restic ] || " + restic + "init; " + restic + "--limit-upload 3000 backup live", " --exclude badger --exclude raft", "0", restic + "restore latest --target drill"},
+		{"rsync", "rsync -a --bwlimit=5m live rsync/", exclude, "24", "rsync -a rsync/ drill/"},
+		{"restic", "[ -d restic ] || " + restic + "init; " + restic + "--limit-upload 3000 backup live", exclude, "0", restic + "restore latest --target drill"},
 	}
 }
 
@@ -162,8 +163,8 @@ func (t *backupTest) runRound(ctx context.Context, name string, tool backupTool,
 		return nil
 	}
 	overwrites, err := t.objects.overwriteDuring(ctx, func() error {
-		if !held { // restic exits with 3 if a file has vanished
-			return run(tool.backUp + "; case $? in 0|3|" + tool.harmlessExit + ") ;; *) exit 2; esac")
+		if !held { // restic exits with 3 if a file has vanished, and rsync with 23 if it has shrunk
+			return run(tool.backUp + "; case $? in 0|3|23|" + tool.harmlessExit + ") ;; *) exit 2; esac")
 		}
 		_, err := t.live.runAdmin(ctx, append([]string{"backup", "run", "--allow-exit", tool.harmlessExit, "--"}, shell(tool.backUp+tool.heldFlags)...)...)
 		return err
