@@ -56,7 +56,8 @@ func (r *replica) advanceHistory() {
 // claim returns the claim of r.
 func (l *loop) claim(r *replica) *history.Claim {
 	active := (r.isLeader() || l.hasActiveLeader(r)) && r.history.Last.Term == r.hard.Term
-	return &history.Claim{History: r.history, Active: active, Electing: !active && !l.isIsolated(r), NextRaftID: r.config.Next, Tail: r.tail()}
+	electing := !l.isIsolated(r) || l.tick < r.electingUntil
+	return &history.Claim{History: r.history, Active: active, Electing: !active && electing, NextRaftID: r.config.Next, Tail: r.tail()}
 }
 
 // localClaims returns the histories of the group's other replicas on this host.

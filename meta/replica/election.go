@@ -72,7 +72,7 @@ func (l *loop) awaitsFirstElection(r *replica) bool {
 }
 
 // awaitsTails reports whether r must not take part in an election yet, because its node has crashed and
-// a voter has not reported its tail. After a clean stop, the tail of r would be complete.
+// a voter has not reported its tail.
 func (l *loop) awaitsTails(r *replica) bool {
 	isSilent := func(d id.Drive) bool {
 		return l.host.driveLoop(d) == nil && l.claims[claimKey{r.group, d}].claim == nil
@@ -83,8 +83,11 @@ func (l *loop) awaitsTails(r *replica) bool {
 
 // exchangeTails makes a voter that has just started exchange claims with the other voters.
 func (l *loop) exchangeTails(r *replica) {
-	if !l.awaitsFirstElection(r) {
+	if !l.awaitsFirstElection(r) || !history.IsRandomTerm(r.hard.Term) {
 		return
+	}
+	if l.awaitsTails(r) {
+		r.electingUntil = l.tick + 3*uint64(l.cfg.ElectionTicks)
 	}
 	for _, d := range r.config.MemberDrives(r.config.Voters()) {
 		if d != l.drive.ID {

@@ -105,6 +105,7 @@ type replica struct {
 	outdated        bool
 	respectsLease   bool            // see campaignForRandomTerm
 	initialTail     history.EntryID // result of tail when the drive was opened; immutable
+	electingUntil   uint64          // tick by which an election that awaitsTails has delayed should be over
 	lastAtHeartbeat uint64          // last log index at the previous call of storeCommitIndex
 
 	term, committed atomic.Uint64 // copies of the fields in hard; see localquorum.go
