@@ -57,7 +57,7 @@ func (a *admission) greetJoinList(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, joinGreetingTimeout)
 	defer cancel()
 	var greeting sync.WaitGroup
-	for _, address := range a.former.JoinAddresses(ctx) {
+	for _, address := range a.former.JoinAddresses() {
 		greeting.Go(func() {
 			if a.Greet(ctx, address) == nil && a.roster.HasPeers() {
 				cancel()

@@ -25,9 +25,8 @@ func (pa *Participant) IsJoinAddress(address string) bool {
 		slices.ContainsFunc(pa.saved.GetPlan().GetNodes(), func(n *formpb.PlannedNode) bool { return n.Info.GetPeerAddress() == address })
 }
 
-// JoinAddresses returns the resolved --join addresses.
-func (pa *Participant) JoinAddresses(ctx context.Context) []string {
-	pa.resolveJoinAddresses(ctx)
+// JoinAddresses returns the --join addresses, including those to which they were last resolved.
+func (pa *Participant) JoinAddresses() []string {
 	pa.mu.Lock()
 	defer pa.mu.Unlock()
 	return slices.Clone(pa.joinAddresses)

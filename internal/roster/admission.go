@@ -64,25 +64,29 @@ func (r *Roster) preferOwnJoinList(ctx context.Context, h Handshake) {
 func (r *Roster) checkSource(ctx context.Context, h Handshake) error {
 	peer := h.Peer.Self
 	r.mu.Lock()
-	known := r.peer(peer.ID).source
+	p := r.peer(peer.ID)
+	known := h.Source == p.source && (p.sourceExpiry.IsZero() || time.Now().Before(p.sourceExpiry))
 	r.mu.Unlock()
-	if host, _, _ := net.SplitHostPort(peer.Address); !peer.Storage || h.Source == host || h.Source == known {
+	if host, _, _ := net.SplitHostPort(peer.Address); !peer.Storage || h.Source == host || known {
 		return nil
 	}
 	g, err := r.cfg.Probe(ctx, peer.Address) // not shared, because an earlier probe would lack the nonce
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p := r.peer(peer.ID)
+	p = r.peer(peer.ID)
 	// A nonce is also missing if the dialer has timed out, so each attempt is probed again.
-	isClone := h.Source == p.cloneSource
+	isClone, expiry := h.Source == p.cloneSource, time.Now().Add(failedProbeTTL)
 	if err == nil && g.Self.ID == peer.ID {
-		isClone = !slices.Contains(g.Dialing, h.Peer.Nonce)
+		isClone, expiry = !slices.Contains(g.Dialing, h.Peer.Nonce), time.Time{}
 	}
 	if isClone {
-		p.cloneSource = h.Source
+		if p.cloneSource = h.Source; p.source == h.Source { // it was admitted while the original did not respond
+			p.source = ""
+			p.disconnect()
+		}
 		return r.recordRejection(h, fmt.Errorf("%w: the process at %s is a clone of %s", ErrCopy, h.Source, peer))
 	}
-	p.source = h.Source
+	p.source, p.sourceExpiry = h.Source, expiry
 	return nil
 }
 

@@ -20,6 +20,9 @@ const (
 	maxHolders = 4096
 	// maxPeers is the maximum number of tracked processes that have no open connection.
 	maxPeers = 4096
+	// greetingPeriod is how long after a peer's admission closed connections are expected, because the
+	// first ones only exchange rosters.
+	greetingPeriod = 10 * time.Second
 	// reportTTL is how long a rejection is reported. A running peer retries more often.
 	reportTTL = 30 * time.Second
 	// unrelatedGracePeriod is how long an unrelated peer is not reported. Nodes that start
@@ -74,8 +77,10 @@ type peerState struct {
 	lastUsed            time.Time
 	conns               []Conn
 	admitted            bool
-	lostConn            bool   // the oldest connection was closed since the last one was admitted
-	source, cloneSource string // the last sources that checkSource accepted and rejected
+	lostConn            bool      // the oldest connection was closed since the last one was admitted
+	source, cloneSource string    // the last sources that checkSource accepted and rejected
+	sourceExpiry        time.Time // zero if the process has confirmed source
+	firstAdmitted       time.Time
 	failedProbe         time.Time
 	excluded            error // the process is rejected for as long as it runs
 
@@ -224,10 +229,14 @@ func (r *Roster) add(peer Greeting, conn Conn) {
 		p.conns = slices.DeleteFunc(p.conns, isClosed)
 	}
 	p := r.peer(peer.Self.ID)
-	if p.lostConn {
+	if !p.admitted {
+		p.firstAdmitted = time.Now()
+	}
+	if p.lostConn && time.Since(p.firstAdmitted) >= greetingPeriod {
 		r.reconnects++
 	}
-	*p = peerState{lastUsed: p.lastUsed, source: p.source, cloneSource: p.cloneSource, admitted: true, conns: append(p.conns, conn)}
+	p.admitted, p.lostConn, p.conns = true, false, append(p.conns, conn)
+	p.failedProbe, p.lastRejected, p.report = time.Time{}, time.Time{}, ""
 }
 
 func (p *peerState) disconnect() {

@@ -142,12 +142,17 @@ func TestCloneWithSameProcessIDIsRejected(t *testing.T) {
 	delete(n, "b1")                  // the link to the original is cut in one direction
 	dial(original, "192.0.2.1", nil)
 	dial(clone, "192.0.2.2", ErrCopy)
+	dial(clone, "192.0.2.4", nil)
+	n["b1"], a.peer("b1").sourceExpiry = original, time.Now()
+	dial(clone, "192.0.2.4", ErrCopy)
 }
 
 func TestOnlyLostConnectionsCountAsReconnects(t *testing.T) {
 	n := network{}
 	a, b := n.start(t, "a1"), n.start(t, "b1")
+	_ = join(t, b, a, nil).Close()
 	oldest := join(t, b, a, nil)
+	a.peer("b1").firstAdmitted = time.Now().Add(-greetingPeriod)
 	_ = join(t, b, a, nil).Close()
 	join(t, b, a, nil)
 	_ = oldest.Close()
