@@ -8,6 +8,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/internal/vfs"
 	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
@@ -16,8 +17,9 @@ import (
 // watcher maintains the tokens of one open drive.
 type watcher struct {
 	*Guard
-	drive Drive
-	wake  chan struct{}
+	drive   Drive
+	wake    chan struct{}
+	stopped chan struct{} // closed when run returns
 
 	compared   atomic.Bool
 	changed    atomic.Bool                  // the drive needs a new token
@@ -33,7 +35,7 @@ type watcher struct {
 }
 
 func newWatcher(g *Guard, d Drive) *watcher {
-	w := &watcher{Guard: g, drive: d, wake: make(chan struct{}, 1), fromMs: g.recentMs()}
+	w := &watcher{Guard: g, drive: d, wake: make(chan struct{}, 1), stopped: make(chan struct{}), fromMs: g.recentMs()}
 	w.changed.Store(true)
 	d.ObserveCommits(w.onCommit)
 	return w
@@ -55,7 +57,12 @@ func (w *watcher) onCommit(ctx context.Context, data id.Data) error {
 	}
 	announced := w.announced
 	w.commitMu.Unlock()
-	wait.SleepOrWake(ctx, attemptTimeout, announced)
+	select {
+	case <-announced:
+	case <-w.stopped:
+	case <-ctx.Done():
+	case <-time.After(attemptTimeout):
+	}
 	select {
 	case <-announced:
 		return nil
@@ -65,6 +72,7 @@ func (w *watcher) onCommit(ctx context.Context, data id.Data) error {
 }
 
 func (w *watcher) run(ctx context.Context) {
+	defer close(w.stopped)
 	for failures := 0; w.watcherOf(w.drive) == w; {
 		delay := wait.NextTick(tokenInterval)
 		if err := w.update(ctx, attemptTimeout); err == nil {
@@ -108,7 +116,7 @@ func (w *watcher) startToken() (t token, needed bool, finish func(error)) {
 		select {
 		case <-announced:
 		default:
-			if announced != nil && (err == nil || kind.Is(err, kind.Full)) { // moving shards must be able to free space
+			if announced != nil && (err == nil || kind.Is(err, kind.Full) || vfs.IsFull(err)) { // moving shards must be able to free space
 				close(announced)
 			}
 		}
