@@ -315,21 +315,17 @@ func (d *Drive) acquireLock() error {
 	return nil
 }
 
-// consumeShutdownMarker reads the clean shutdown marker and durably removes it. The next shutdown
-// then counts as clean only if Close writes a new marker.
-func (d *Drive) consumeShutdownMarker() error {
+// readShutdownMarker reads the clean shutdown marker, and reports whether it exists.
+func (d *Drive) readShutdownMarker() bool {
 	path := filepath.Join(d.cfg.Path, cleanName)
 	b, err := vfs.ReadFile(d.cfg.FS, path, int64(markerHeaderLen+maxSummaryBytes+8))
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+		return false
 	}
 	d.clean = err == nil // an unreadable marker only costs a replay
-	if err := d.removeDurably(cleanName); err != nil {
-		return err
-	}
 	d.lastShutdown = decodeShutdownMarker(b)
 	d.deferred.sweepPending.Store(d.lastShutdown.sweepPending)
-	return nil
+	return true
 }
 
 // ID returns the drive's ID.

@@ -37,13 +37,18 @@ func (d *Drive) openContents(ctx context.Context) error {
 		}
 		d.log.Error("the drive has no log files: " + missingLogsCause)
 	}
-	if err := d.consumeShutdownMarker(); err != nil {
-		return err
-	}
-	if isCopy {
+	hasMarker := d.readShutdownMarker()
+	if isCopy { // needs the marker again if it is interrupted
 		if err := d.setAsideLaterSegments(&was); err != nil {
 			return fmt.Errorf("drive: set aside log segments that are newer than the copy: %w", err)
 		}
+	}
+	if hasMarker { // the next shutdown counts as clean only if Close writes a new marker
+		if err := d.removeDurably(cleanName); err != nil {
+			return err
+		}
+	}
+	if isCopy {
 		if was.Running {
 			return d.openLiveCopy(ctx, was.HeldSince)
 		}

@@ -212,3 +212,15 @@ func TestCrashedOriginalIsNoCopy(t *testing.T) {
 		}
 	}
 }
+
+func TestReplacedOriginFileDoesNotMakeCopy(t *testing.T) {
+	d := open(t, testConfig(t.TempDir()))
+	defer closeDrive(t, d)
+	content, err := os.ReadFile(d.path(OriginName))
+	check(t, err)
+	time.Sleep(20 * time.Millisecond) // birth times are coarse
+	check(t, d.writeFile(OriginName, content))
+	if _, isCopy, err := d.loadOrigin(); isCopy || err != nil {
+		t.Errorf("loadOrigin = %t, %v; want an original", isCopy, err)
+	}
+}

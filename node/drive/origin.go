@@ -29,6 +29,8 @@ type origin struct {
 	// File identifies the origin file itself. A copy of the file has a different identity.
 	File    fileIdentity `json:"file"`
 	Running bool         `json:"running"`
+	// Lock identifies the lock file, which is open while the drive runs.
+	Lock fileIdentity `json:"lock,omitzero"`
 	// HeldSince is set during a backup hold; see MarkHeld.
 	HeldSince time.Time `json:"held_since,omitzero"`
 	// Logs holds the end of each log that is not empty, by the name of its directory.
@@ -62,7 +64,8 @@ func (f fileIdentity) isCopyOf(original fileIdentity) bool {
 
 // originFile holds the current content of the origin file.
 type originFile struct {
-	writing sync.Mutex
+	writing   sync.Mutex
+	heldSince atomic.Pointer[time.Time] // argument of the latest MarkHeld, which can overtake a stalled one
 	atomic.Pointer[origin]
 }
 
@@ -77,7 +80,10 @@ func (d *Drive) loadOrigin() (o origin, isCopy bool, err error) {
 		o = origin{}
 	}
 	d.origin.Store(&o)
-	return o, identifyFile(d.path(OriginName)).isCopyOf(o.File), nil
+	// A program that moves closed files between tiers replaces the origin file, but not the lock file.
+	lock := identifyFile(d.path(lockName))
+	inPlace := o.Running && o.HeldSince.IsZero() && lock.Inode == o.Lock.Inode && lock.Born == o.Lock.Born
+	return o, !inPlace && identifyFile(d.path(OriginName)).isCopyOf(o.File), nil
 }
 
 // updateOrigin durably replaces the origin file. If that fails, it removes the outdated file.
@@ -105,7 +111,7 @@ func (d *Drive) writeOrigin(o origin) error {
 	if err != nil {
 		return err
 	}
-	o.File = identifyFile(next)
+	o.File, o.Lock = identifyFile(next), identifyFile(d.path(lockName))
 	b, err := json.Marshal(o)
 	if err = errors.Join(err, f.Close()); err != nil {
 		return err
@@ -141,8 +147,9 @@ func (d *Drive) logEnds() map[string]log.Pos {
 // drive keeps the shards that these backups reference. A copy of the drive then resumes from the
 // backups. The zero time removes the mark, and so does closing or opening the drive.
 func (d *Drive) MarkHeld(since time.Time) error {
+	d.origin.heldSince.Store(&since)
 	return d.inOwnDirectory(func() error {
-		return d.classifyError(d.updateOrigin(func(o *origin) { o.HeldSince = since }))
+		return d.classifyError(d.updateOrigin(func(o *origin) { o.HeldSince = *d.origin.heldSince.Load() }))
 	})
 }
 
