@@ -72,9 +72,25 @@ func (l *LossReport) copyObstacle(allPresent bool) string {
 	case !l.liveCopy:
 		return "some drives are damaged or are not part of the copy"
 	case slices.ContainsFunc(l.Lost, func(g LostGroup) bool { return g.Restore == nil && g.From.IsZero() }):
-		return "a metadata group has no consistent database and no metadata backup in the copy"
+		return "a metadata group has no consistent database and no metadata backup in the copy; check that the backup job includes the directory backup/"
+	case len(l.holds) > 1:
+		return "the drives were copied during different backup holds"
+	case len(l.holds) == 1 && slices.ContainsFunc(l.Lost, func(g LostGroup) bool {
+		return g.Restore == nil || g.Restore.Source.Kind != replica.Backup || g.Restore.Source.Time.Before(l.holds[0])
+	}):
+		return "a metadata backup from the backup hold is missing or damaged, so objects can be missing"
 	}
 	return ""
+}
+
+// listHolds returns the value for LossReport.holds.
+func listHolds(drives []replica.DriveSources) (holds []time.Time) {
+	for _, d := range drives {
+		if !d.HeldSince.IsZero() && !slices.ContainsFunc(holds, d.HeldSince.Equal) {
+			holds = append(holds, d.HeldSince)
+		}
+	}
+	return holds
 }
 
 // listSources returns the sources on the drives. If a drive was copied during a backup hold, the hold's

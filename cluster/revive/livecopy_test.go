@@ -29,7 +29,8 @@ func TestOnlyCompleteLiveCopyResumesWithoutConfirmation(t *testing.T) {
 	}{
 		{"complete", "database", func(*fakeCopy) {}},
 		{"held", "held", func(f *fakeCopy) { f.drives[0].HeldSince = time.Unix(20, 0) }},
-		{"held, without its backup", "database", func(f *fakeCopy) { f.drives[0].HeldSince = time.Unix(31, 0) }},
+		{"two holds", "hint", func(f *fakeCopy) { f.drives[0].HeldSince, f.drives[1].HeldSince = time.Unix(20, 0), time.Unix(30, 0) }},
+		{"held, without its backup", "hint", func(f *fakeCopy) { f.drives[0].HeldSince = time.Unix(31, 0) }},
 		{"another node acts", "", func(f *fakeCopy) { f.local = []id.Drive{{2}} }},
 		{"an original", "hint", func(f *fakeCopy) { f.drives[1].LiveCopy = false }},
 		{"a missing node", "hint", func(f *fakeCopy) { f.local = nil }},

@@ -92,7 +92,8 @@ type LossReport struct {
 	setAside []string // the locations that SetAsideCode covers
 	online   []id.Drive
 	sources  []replica.Source
-	liveCopy bool // see IsLiveCopy
+	liveCopy bool        // see IsLiveCopy
+	holds    []time.Time // the distinct starts of the holds during which drives were copied
 }
 
 // lostGroup returns the entry of a group in l.Lost, or nil if the group is not lost.
