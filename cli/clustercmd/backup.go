@@ -64,16 +64,24 @@ Exit status: 0 if the program succeeded and all nodes kept the hold throughout; 
 		if _, err := exec.LookPath(args[0]); err != nil {
 			return fmt.Errorf("cannot run the backup program: %w", err)
 		}
-		program := exec.CommandContext(cmd.Context(), args[0], args[1:]...)
+		running, stop := context.WithCancel(cmd.Context())
+		defer stop()
+		program := exec.CommandContext(running, args[0], args[1:]...)
 		program.Stdin, program.Stdout, program.Stderr = cmd.InOrStdin(), cmd.OutOrStdout(), cmd.ErrOrStderr()
 		program.Cancel = func() error { return program.Process.Signal(syscall.SIGTERM) }
+		program.WaitDelay = programStopTimeout
 		cmd.SetOut(cmd.ErrOrStderr()) // the program may write an archive to standard output
 		return cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
 			holdID, err := beginHold(ctx, s, *expires)
 			if err != nil {
 				return err
 			}
-			if err := cmp.Or(runBackupProgram(program, *allowed), ctx.Err()); err != nil {
+			expiry := time.AfterFunc(*expires, stop)
+			err = cmp.Or(runBackupProgram(program, *allowed), ctx.Err())
+			if !expiry.Stop() {
+				err = errors.New("the hold expired; pass a longer --expires")
+			}
+			if err != nil {
 				return errors.Join(fmt.Errorf("the backup failed: %w", err), releaseHold(ctx, s, holdID))
 			}
 			return endHold(ctx, s, holdID)
@@ -81,6 +89,9 @@ Exit status: 0 if the program succeeded and all nodes kept the hold throughout; 
 	}
 	return cmd
 }
+
+// programStopTimeout is how long the backup program may take to exit after SIGTERM.
+const programStopTimeout = 30 * time.Second
 
 // runBackupProgram returns an error unless the program exits with 0 or an allowed status. No status is
 // allowed by default, because BusyBox and BSD tar use 1 for fatal errors.
