@@ -51,6 +51,7 @@ func TestProgressCountsCrowdedData(t *testing.T) {
 		}
 		w.addNode(3)
 		w.waitFor("moved", isBalanced(w, b))
+		time.Sleep(10 * time.Second) // only the survey after the last move updates the count
 		if n := b.Progress().Crowded; n != 0 {
 			t.Errorf("with three nodes: Crowded = %d, want 0", n)
 		}
