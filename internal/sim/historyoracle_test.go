@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -16,9 +17,10 @@ import (
 	"holdfast/cluster/operations"
 	"holdfast/erasure"
 	"holdfast/internal/id"
-	"holdfast/internal/vfs"
 	"holdfast/meta"
 	"holdfast/meta/raftgroup"
+	drivenode "holdfast/node"
+	"holdfast/node/drive"
 	"holdfast/object"
 	"holdfast/rescue"
 	rescuedisk "holdfast/rescue/disk"
@@ -132,36 +134,42 @@ func (r *historyRun) allowLostChanges() {
 // driveContents lists the keys and the shards on one drive.
 type driveContents struct {
 	keys   map[string]bool
-	shards []rescuedisk.Spec
+	shards []drivenode.Spec
 }
 
-// readContents reads a drive in isolation, so that no choice between drives can hide an object.
+// readContents reads a drive in isolation, so that no choice between drives can hide an object. It lists
+// the shards by opening a copy of the drive, because a rescue also finds recently deleted shards.
 func (r *historyRun) readContents(path string) driveContents {
 	found := driveContents{keys: map[string]bool{}}
 	entries, _ := r.rescueVersions([]string{path})
 	for _, e := range entries {
 		found.keys[e.Key] = true
 	}
-	d, err := rescuedisk.Open(vfs.OS{}, path)
+	identity, err := rescuedisk.ReadIdentity(path)
+	dir := r.newDir()
+	r.must(errors.Join(err, copyTree(path, dir)))
+	d, err := drive.Open(r.t.Context(), drive.Config{Path: dir, Cluster: identity.Cluster, SmallLimits: true, ReserveBytes: 1, SkipDiskDetection: true})
 	r.must(err)
-	defer d.Close()
-	for group := range meta.DefaultGroups {
-		d.ForEachShard(group+1, func(s rescuedisk.Spec) { found.shards = append(found.shards, s) })
+	for after := (drivenode.Shard{}); ; after = found.shards[len(found.shards)-1].Shard {
+		page, err := d.List(r.t.Context(), after, 1000)
+		if found.shards = append(found.shards, page...); err != nil || len(page) == 0 {
+			r.must(errors.Join(err, d.Close(), os.RemoveAll(dir)))
+			return found
+		}
 	}
-	return found
 }
 
 // existsOn reports whether the drives have the object's metadata and enough of its shards.
 func (o *trackedObject) existsOn(drives []driveContents) bool {
 	named, readable := false, o.content.size <= maxInlineSize
-	indexes := map[erasure.Scheme][]int{}
+	indexes := map[id.Data][]uint8{}
 	for _, d := range drives {
 		named = named || d.keys[o.key]
 		for _, s := range d.shards {
-			l := erasure.Layout{Scheme: erasure.Scheme{K: s.K, M: s.M}, BlockLen: s.BlockLen, Length: int64(o.content.size)}
-			if l.ShardLen() == s.Length && !slices.Contains(indexes[l.Scheme], s.Index) {
-				indexes[l.Scheme] = append(indexes[l.Scheme], s.Index)
-				readable = readable || len(indexes[l.Scheme]) >= s.K
+			l := erasure.Layout{Scheme: erasure.Scheme{K: int(s.K), M: int(s.M)}, BlockLen: int(s.BlockLen), Length: int64(o.content.size)}
+			if l.ShardLen() == int64(s.Length) && !slices.Contains(indexes[s.Data], s.Index) {
+				indexes[s.Data] = append(indexes[s.Data], s.Index)
+				readable = readable || len(indexes[s.Data]) >= l.K
 			}
 		}
 	}
