@@ -63,6 +63,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		Groups: host, Dial: dial, IsHeld: s.held.Load, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
 		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading, Guard: guard, IsQuarantined: c.storage.hasQuarantinedReplica,
 		ScrubInterval: s.cfg.ScrubInterval, ScrubDrive: c.storage.opener.VerifyAndRepair, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect,
+		OnRecoveries: s.restoreGuard.ObserveRecoveries,
 	})
 	if err != nil {
 		return err

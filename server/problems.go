@@ -28,7 +28,7 @@ import (
 func (s *server) condition(accessStore *access.Store) operations.Condition {
 	now := time.Now()
 	c := operations.Condition{Started: s.startTime, Unopened: append(s.core.storage.unopened.list(), s.core.storage.outOfSpaceDrives()...), Corrupt: s.core.storage.corruptDrives()}
-	c.Unverified = s.unverifiedDrives() // read first, because the verification can find losses
+	c.Unverified, c.Recoveries = s.unverifiedDrives() // read first, because the verification can find losses
 	for _, d := range s.core.storage.drivesWithLostShards() {
 		c.DrivesWithLosses = append(c.DrivesWithLosses, d.ID().String())
 	}

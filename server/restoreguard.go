@@ -23,8 +23,9 @@ func (s *server) startRestoreGuard() {
 	st := s.core.storage
 	cfg := restoreguard.Config{
 		Metadata: s.core.meta, Drives: st.guardedDrives, Opened: st.opened, OnNewerDrive: s.recordNewerDrive, Now: s.cfg.Now, Logger: s.cfg.Logger,
-		IsMetadata: func(d id.Drive) bool { return s.directory.View().IsMetadata(d) },
-		Reconnects: func() uint64 { return 0 },
+		OnOlderDrive: s.recordOlderDrive,
+		IsMetadata:   func(d id.Drive) bool { return s.directory.View().IsMetadata(d) },
+		Reconnects:   func() uint64 { return 0 },
 	}
 	if s.network != nil {
 		cfg.Reconnects = s.network.admission.roster.Reconnects
@@ -57,6 +58,15 @@ func (s *server) recordNewerDrive(ctx context.Context, d node.Status, revision u
 	return cluster.RecordUnannouncedRollback(ctx, s.core.meta, fmt.Sprint(d.ID, revision, lostAt.UnixMilli()), time.Now())
 }
 
+// recordOlderDrive implements restoreguard.Config.OnOlderDrive. It records a rollback if the restored
+// drive has voted while another voter was offline, because only these two may have had the last writes.
+func (s *server) recordOlderDrive(ctx context.Context, d id.Drive, revision uint64) error {
+	if !s.core.storage.host.MissedVoter(d) {
+		return nil
+	}
+	return cluster.RecordUnannouncedRollback(ctx, s.core.meta, fmt.Sprint(d, revision), time.Now())
+}
+
 func (s *server) waitDrivesCompared(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, restoreCheckTimeout)
 	defer cancel()
@@ -67,7 +77,8 @@ func (s *server) checkRecentShards(ctx context.Context) {
 	s.restoreGuard.RunChecks(ctx, s.core.repair.QueueMissingShards)
 }
 
-// unverifiedDrives returns the local drives that do not count toward redundancy yet.
-func (s *server) unverifiedDrives() []id.Drive {
-	return slices.DeleteFunc(s.restoreGuard.Unverified(), s.directory.View().IsRetired)
+// unverifiedDrives is like restoreguard.Guard.Unverified, but omits retired drives.
+func (s *server) unverifiedDrives() (drives []id.Drive, recoveries string) {
+	drives, recoveries = s.restoreGuard.Unverified()
+	return slices.DeleteFunc(drives, s.directory.View().IsRetired), recoveries
 }

@@ -202,7 +202,8 @@ func (s *server) repairStats() telemetry.Repair {
 		return telemetry.Repair{}
 	}
 	st := c.repair.Stats()
-	intact := st.Undecided+st.Objects.Damaged+st.Lost == 0 && len(c.storage.corruptDrives()) == 0 && len(s.unverifiedDrives()) == 0
+	unverified, _ := s.unverifiedDrives()
+	intact := st.Undecided+st.Objects.Damaged+st.Lost == 0 && len(c.storage.corruptDrives()) == 0 && len(unverified) == 0
 	return telemetry.Repair{
 		FullRedundancy: intact && c.repair.Idle() && !s.hasLostShards(c.storage) && allDrivesUp(s.directory.View().Drives) && s.allGroupsRedundant(c),
 		Queued:         st.Queued, RebuiltShards: st.Rebuilt, FailedRebuilds: st.Failed,

@@ -32,6 +32,8 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	go func() { recovered <- o.checkRecoveries(ctx, p) }()
 	reports := o.collectReports(ctx, p)
 	p.usage = <-usage
+	recoveries := <-recovered
+	p.distrustOutdatedChecks(reports, recoveries.digest)
 	unused := p.applyNodeConditions(reports)
 	s.Groups = p.groupStatuses()
 	s.Nodes = p.nodeStatuses(reports, s.Groups)
@@ -59,7 +61,6 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Repair.FullRedundancy = s.Redundancy.Full
 	data := o.findDataProblems(p, reports, &s)
 	s.dataProblems = data.Linked().Texts(func(health.Problem) bool { return true })
-	recoveries := <-recovered
 	s.RecoveryCode = recoveries.code
 	s.setProblems(slices.Concat(data, recoveries.problems, unused, o.findOtherProblems(p, reports, &s), <-checked))
 	s.reportUnreadableData(p.data) // last, because such data has its own problems and must not be blamed on missing drives

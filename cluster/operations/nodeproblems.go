@@ -68,7 +68,7 @@ func (r *nodeReport) addDataProblems(l *health.List, unreachable int) {
 	case r.Losses:
 		l.Add(health.ShardsMissing, r.subject(), "A scrub is identifying them so that they can be rebuilt from other drives", "a drive of node %s has lost shards", name)
 	case len(r.Unverified) > 0:
-		l.Add(health.RedundancyReduced, r.subject(), "This is normal after a restart, and ends automatically if all metadata groups are available",
+		l.Add(health.RedundancyReduced, r.subject(), "This is normal after a restart or a recovery, and ends automatically if all metadata groups are available",
 			"node %s is checking %s for missing shards", name, pluralize(len(r.Unverified), "drive"))
 	}
 	if n := r.Unreached - unreachable; n > 0 {

@@ -277,3 +277,17 @@ func TestUpgradeWarnsOnlyIfWritesNeedEveryNode(t *testing.T) {
 		t.Errorf("writes can use a narrower scheme, but the status reports %v", s.Trouble)
 	}
 }
+
+func TestRedundancyIsNotFullUntilNodesHaveObservedRecovery(t *testing.T) {
+	v := newRPCCluster(t, 3)
+	v.replicaDrives = []raftgroup.DriveStatus{{Drive: driveID(1, 1), Kept: []raftgroup.KeptReplica{{}}}}
+	reporting(Condition{Recoveries: cluster.Recoveries{}.Code()})(v)
+	s := v.operators[0].Status(t.Context())
+	if s.Redundancy.Full || s.Redundancy.MayFail.Drives.Reads > 0 {
+		t.Errorf("a node has not checked its drives after the recovery, but the redundancy is %+v", s.Redundancy)
+	}
+	reporting(Condition{Recoveries: s.RecoveryCode})(v)
+	if s := v.operators[0].Status(t.Context()); !s.Redundancy.Full {
+		t.Errorf("the redundancy is not full after the check: %v", s.Problems)
+	}
+}

@@ -50,8 +50,10 @@ type Condition struct {
 	// DrivesWithLosses lists the IDs of the drives that have lost shards that a scrub has yet to
 	// identify. Releases before 0.5.0 report only Progress.Losses.
 	DrivesWithLosses []string `json:"drives_with_losses,omitempty"`
-	// Unverified lists the drives that have not been checked for missing shards since they were opened.
+	// Unverified lists the drives that have not been checked for missing shards since they were opened,
+	// or since the recoveries whose digest is Recoveries.
 	Unverified []id.Drive `json:"unverified,omitempty"`
+	Recoveries string     `json:"recoveries,omitempty"`
 	// Problems lists the node's problems. Trouble repeats them as text, for release 0.4.0 and earlier.
 	Problems health.List `json:"health,omitempty"`
 	Trouble  []string    `json:"problems,omitempty"`

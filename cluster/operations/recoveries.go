@@ -17,6 +17,7 @@ import (
 type recoveryCheck struct {
 	problems health.List
 	code     string
+	digest   string // of all recoveries, or empty if they could not be read
 }
 
 func (o *Operator) syncRecoveries(ctx context.Context, cs *clusterState) (cluster.Recoveries, error) {
@@ -36,8 +37,11 @@ func (o *Operator) checkRecoveries(ctx context.Context, cs *clusterState) (c rec
 	ctx, cancel := context.WithTimeout(ctx, nodeTimeout)
 	defer cancel()
 	all, err := o.syncRecoveries(ctx, cs)
+	if err == nil || len(all) > 0 {
+		c.digest = all.Code()
+	}
 	if pending := all.Pending(); len(pending) > 0 {
-		c.code = all.Code()
+		c.code = c.digest
 		c.problems.Add(health.MetadataRecovered, wholeCluster(),
 			`Follow "After a recovery" in docs/recover/lost-drives.md, and then run `+"`holdfast admin metadata acknowledge "+c.code+"`",
 			"%s. Recent changes may be lost, so deleted users and retired keys may work again. Lifecycle rules and the deletion of orphan shards are paused",
@@ -46,6 +50,23 @@ func (o *Operator) checkRecoveries(ctx context.Context, cs *clusterState) (c rec
 		c.problems.Add(health.CheckFailed, wholeCluster(), "Run the command again", "cannot check for recoveries of the metadata: %v", err)
 	}
 	return c
+}
+
+// distrustOutdatedChecks marks the drives of a node as unverified if the node has not observed the
+// recoveries with the given digest yet.
+func (cs *clusterState) distrustOutdatedChecks(reports []nodeReport, digest string) {
+	for i := range reports {
+		r := &reports[i]
+		if r.Recoveries == "" || digest == "" || r.Recoveries == digest {
+			continue
+		}
+		r.Unverified = nil
+		for _, d := range cs.nodeDrives(r.node.ID) {
+			if isInUse(d) && d.Alive {
+				r.Unverified, r.Idle = append(r.Unverified, d.ID), false
+			}
+		}
+	}
 }
 
 // describeRecoveries describes the latest recovery of each kind.

@@ -75,6 +75,8 @@ type Config struct {
 	ReclaimAfter time.Duration
 	// Guard pauses the sweep after a recovery. By default, only stored recoveries count.
 	Guard *cluster.DeletionGuard
+	// OnRecoveries, if set, receives the digest of the cluster's recoveries whenever they have been read.
+	OnRecoveries func(code string)
 	// IsQuarantined, if set, reports whether a local drive must keep all of its shards.
 	IsQuarantined func(id.Drive) bool
 	// IsHeld, if set, reports whether a backup has paused the deletion of shards.

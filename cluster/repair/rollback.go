@@ -22,7 +22,8 @@ import (
 
 const (
 	// localPollInterval is how often a node checks its own replicas for a recovery, and
-	// rollbackPollInterval is how often it checks the recoveries that other nodes have stored.
+	// rollbackPollInterval is how often it checks the recoveries that other nodes have stored. While a
+	// recovery is pending, more are likely to follow, so the shorter interval applies.
 	localPollInterval, rollbackPollInterval = 2 * time.Second, time.Minute
 	// maxLostGenerations is the number of generations after the last reserved one that are searched.
 	// Each attempt to re-encode the data uses one. maxSearchedGenerations limits the whole search.
@@ -33,21 +34,27 @@ const (
 
 func (r *Repairer) rollbackLoop(ctx context.Context) {
 	var handled string
-	var handledAt time.Time
+	var nextPoll time.Time
 	for ok := true; ok; ok = wait.Sleep(ctx, wait.NextTick(localPollInterval)) == nil {
 		local := cluster.FindRecoveries(r.cfg.Groups.Status(ctx))
-		if (local.Code() != handled || time.Since(handledAt) >= rollbackPollInterval) && r.scrubAfterRecovery(ctx, local) == nil {
-			handled, handledAt = local.Code(), time.Now()
+		if local.Code() == handled && time.Now().Before(nextPoll) {
+			continue
+		}
+		all, err := cluster.SyncRecoveries(ctx, r.cfg.Metadata, local)
+		if r.cfg.OnRecoveries != nil && (err == nil || len(all) > 0) {
+			r.cfg.OnRecoveries(all.Code())
+		}
+		if err == nil && r.scrubAfterRecovery(ctx, all) == nil && len(all.Pending()) == 0 {
+			handled, nextPoll = local.Code(), time.Now().Add(rollbackPollInterval)
 		}
 	}
 }
 
-// scrubAfterRecovery stores the recoveries that this node has found. After each recovery in the
-// cluster, it starts one scrub on this node, once all groups respond.
-func (r *Repairer) scrubAfterRecovery(ctx context.Context, local cluster.Recoveries) error {
-	all, err := cluster.SyncRecoveries(ctx, r.cfg.Metadata, local)
-	if err != nil || len(all) == 0 {
-		return err
+// scrubAfterRecovery starts one scrub on this node after each change of the cluster's recoveries, once
+// all groups respond.
+func (r *Repairer) scrubAfterRecovery(ctx context.Context, all cluster.Recoveries) error {
+	if len(all) == 0 {
+		return nil
 	}
 	r.rolledBack.Store(true)
 	position := newPosition[string](r.cfg.Metadata, "rollback-"+r.scrubber.positionName())

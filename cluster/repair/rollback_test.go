@@ -38,7 +38,8 @@ func TestStaleRecordsAreRelinkedAfterRollback(t *testing.T) {
 				makeStale(w, ref)
 				w.reapAndSweep() // must keep the last copy, even without a pending recovery
 				must(t, cluster.RecordUnannouncedRollback(t.Context(), w.meta, "test", w.repair.cfg.Now()))
-				must(t, w.repair.scrubAfterRecovery(t.Context(), nil))
+				all, err := cluster.SyncRecoveries(t.Context(), w.meta, nil)
+				must(t, errors.Join(err, w.repair.scrubAfterRecovery(t.Context(), all)))
 				w.repair.sweep(t.Context(), nil) // reports the record
 				w.repair.runIteration(t.Context())
 				w.readAll()

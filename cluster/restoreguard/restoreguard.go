@@ -8,6 +8,10 @@
 // A copy that was taken after the last token looks like a drive after a power cut. Each token
 // therefore limits the data IDs of the shards that may follow it, and a drive is unverified from
 // when it is opened until the records in that range have been compared with its index.
+//
+// After a recovery, any record can reference shards that another history has deleted. A token
+// therefore also identifies the recoveries that were known, and a drive is unverified from when they
+// change until all records have been compared with its index.
 package restoreguard
 
 import (
@@ -67,6 +71,8 @@ type Config struct {
 	// OnNewerDrive records that the metadata has lost a change that was made at lostAt, after the
 	// given revision of the system group. lostAt is zero if it is unknown.
 	OnNewerDrive func(ctx context.Context, d node.Status, revision uint64, lostAt time.Time) error
+	// OnOlderDrive is called at each comparison of a drive that has lost the token with the given revision.
+	OnOlderDrive func(ctx context.Context, d id.Drive, revision uint64) error
 	// Reconnects returns a number that changes if the process may have been reverted to a snapshot of its
 	// memory. Its drives then go back in time without being opened again.
 	Reconnects func() uint64
@@ -79,6 +85,7 @@ type Config struct {
 type Guard struct {
 	cfg         Config
 	checkNeeded chan struct{}
+	recoveries  atomic.Pointer[string] // argument of the last ObserveRecoveries
 
 	mu       sync.Mutex
 	watchers map[Drive]*watcher
@@ -129,12 +136,28 @@ func (g *Guard) onlineDrives(matches func(*watcher) bool) (found []id.Drive) {
 	return found
 }
 
-// Unverified returns the online drives that may have gone back in time without being detected yet.
-func (g *Guard) Unverified() []id.Drive {
+// ObserveRecoveries sets the digest of the cluster's recoveries (see cluster.Recoveries.Code). All
+// drives are unverified until the first call.
+func (g *Guard) ObserveRecoveries(code string) {
+	g.recoveries.Store(&code)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, w := range g.watchers {
+		w.followRecoveries()
+	}
+}
+
+// Unverified returns the online drives that may lack shards without having reported a loss. The other
+// drives have been verified after the recoveries with the returned digest.
+func (g *Guard) Unverified() (drives []id.Drive, recoveries string) {
+	if code := g.recoveries.Load(); code != nil {
+		recoveries = *code
+	}
 	return g.onlineDrives(func(w *watcher) bool {
+		current := w.compared.Load() && w.knownRecoveries() == recoveries // read first, because a change requests a check
 		c := w.check.Load()
-		return !w.compared.Load() || c != nil && !c.precaution.Load()
-	})
+		return !current || c != nil && !c.precaution.Load()
+	}), recoveries
 }
 
 // WaitCompared waits until the token of each online drive has been compared with the metadata, and
@@ -154,8 +177,8 @@ func (g *Guard) WaitCompared(ctx context.Context) error {
 // WaitVerified waits briefly for the drives to be verified, so that a restart does not normally
 // appear as reduced redundancy.
 func (g *Guard) WaitVerified(ctx context.Context) {
-	for end := time.Now().Add(maxDelay); len(g.Unverified()) > 0 && time.Now().Before(end); {
-		if wait.Sleep(ctx, startupPollInterval) != nil {
+	for end := time.Now().Add(maxDelay); time.Now().Before(end); {
+		if drives, _ := g.Unverified(); len(drives) == 0 || wait.Sleep(ctx, startupPollInterval) != nil {
 			return
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/meta/documents"
@@ -38,6 +39,7 @@ type fixture struct {
 	older, newer bool
 	checked      id.DataPeriod
 	checkErr     error
+	recoveries   cluster.Recoveries
 }
 
 type fakeDrive struct {
@@ -103,7 +105,7 @@ func (f *fixture) start(clean bool) {
 	f.drive, f.older, f.newer, f.checked = &fakeDrive{fixture: f, clean: clean}, false, false, id.DataPeriod{}
 	f.guard = New(Config{
 		Metadata: f, Opened: f.opened, IsMetadata: func(id.Drive) bool { return false }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Reconnects: f.reconnects.Load,
+		Reconnects: f.reconnects.Load, OnOlderDrive: func(context.Context, id.Drive, uint64) error { return nil },
 		Drives: func() (all []Drive) {
 			f.locked(func() { all = []Drive{f.drive} })
 			return all
@@ -114,11 +116,17 @@ func (f *fixture) start(clean bool) {
 	f.stop = func() { cancel(); synctest.Wait() }
 	go f.guard.Run(ctx)
 	synctest.Wait()
+	f.guard.ObserveRecoveries(f.recoveries.Code())
 	go f.guard.RunChecks(ctx, func(_ context.Context, drives []id.Drive, p id.DataPeriod) (_ map[id.Drive]int, err error) {
 		f.locked(func() { f.checked, err = p, f.checkErr })
 		return map[id.Drive]int{drives[0]: 0}, err
 	})
 	synctest.Wait()
+}
+
+func (f *fixture) unverified() []id.Drive {
+	drives, _ := f.guard.Unverified()
+	return drives
 }
 
 func (f *fixture) kill() {
@@ -187,7 +195,7 @@ func TestSnapshotFromSameRunIsDetected(t *testing.T) {
 func TestReopenedDriveIsUnverifiedUntilCompared(t *testing.T) {
 	withFixture(t, func(f *fixture) {
 		f.locked(func() { f.drive, f.file = &fakeDrive{fixture: f}, nil })
-		if len(f.guard.Unverified()) != 1 {
+		if len(f.unverified()) != 1 {
 			t.Error("the drive is verified before the comparison")
 		}
 		f.opened <- struct{}{}
@@ -229,14 +237,14 @@ func TestLastShardsBeforeCrashAreChecked(t *testing.T) {
 			f.idle()
 			f.checkErr = errCrashed
 			f.start(false)
-			if f.idle(); len(f.guard.Unverified()) != 1 {
+			if f.idle(); len(f.unverified()) != 1 {
 				t.Error("the drive is verified although the check failed")
 			}
 			f.stop()
 			f.checkErr = nil
 			f.start(true)
-			if !f.checked.Contains(last) || age == 0 && f.checked.Contains(earlier) || len(f.guard.Unverified()) != 0 {
-				t.Errorf("age %s: checked %+v; unverified: %v", age, f.checked, f.guard.Unverified())
+			if !f.checked.Contains(last) || age == 0 && f.checked.Contains(earlier) || len(f.unverified()) != 0 {
+				t.Errorf("age %s: checked %+v; unverified: %v", age, f.checked, f.unverified())
 			}
 		})
 	}
@@ -260,7 +268,7 @@ func TestTokensOfEarlierReleasesAreCompared(t *testing.T) {
 }
 
 func FuzzTokenFile(f *testing.F) {
-	f.Add([]byte(`{"format":1,"last":"5 1 true A","next":["bb"]}`), "7 0 false B")
+	f.Add([]byte(`{"format":1,"last":"5 1 true e3 A","next":["bb"]}`), "7 0 false e3 B")
 	f.Fuzz(func(t *testing.T, text []byte, recorded string) {
 		file, next := parseFile(text), parseToken(recorded).encode()
 		if parseToken(next) != parseToken(recorded) {
@@ -297,7 +305,7 @@ func TestDriveStaysUnverifiedDuringSlowRepair(t *testing.T) {
 			})
 			time.Sleep(maxBackoff)
 		}
-		if len(f.guard.Unverified()) != 1 {
+		if len(f.unverified()) != 1 {
 			f.t.Error("a drive that lacks 500 shards counts as verified")
 		}
 	})
@@ -326,4 +334,27 @@ func TestRevertedProcessChecksRecentShards(t *testing.T) {
 			f.t.Errorf("checked %+v with %d writes", f.checked, after-before)
 		}
 	})
+}
+
+func TestAllShardsAreCheckedOnceAfterRecovery(t *testing.T) {
+	for _, observed := range []bool{false, true} {
+		withFixture(t, func(f *fixture) {
+			old := f.commit(48 * time.Hour)
+			f.idle()
+			f.locked(func() { f.recoveries, f.checkErr = cluster.Recoveries{{ID: "a"}}, errCrashed })
+			if observed {
+				f.guard.ObserveRecoveries(f.recoveries.Code())
+				if f.commit(0); f.idle() == 0 || len(f.unverified()) != 1 {
+					t.Error("the drive is verified although the check failed")
+				}
+			}
+			for _, want := range []bool{true, false} {
+				f.stop()
+				f.checkErr = nil
+				if f.start(true); f.checked.Contains(old) != want || len(f.unverified()) != 0 {
+					t.Errorf("observed: %t; checked %+v, want old data: %t; unverified: %v", observed, f.checked, want, f.unverified())
+				}
+			}
+		})
+	}
 }

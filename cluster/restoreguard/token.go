@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"holdfast/cluster"
 )
 
 const (
@@ -16,7 +18,7 @@ const (
 	fileFormat    = 1
 	// maxPendingTokens keeps the file within the 4 KiB that all releases read.
 	maxPendingTokens = 50
-	tokenLayout      = "%d %d %t %s"
+	tokenLayout      = "%d %d %t %s %s"
 )
 
 // token identifies a point in a drive's history, and describes the shards that may follow it.
@@ -29,17 +31,19 @@ type token struct {
 	fromMs int64
 	// oldData is set if the drive is also receiving shards with earlier data IDs, as in a repair.
 	oldData bool
+	// recoveries is the digest of the recoveries that fromMs accounts for.
+	recoveries string
 }
 
 // encode returns a new, unique string for t.
 func (t token) encode() string {
-	return fmt.Sprintf(tokenLayout, t.timeMs, t.fromMs, t.oldData, rand.Text())
+	return fmt.Sprintf(tokenLayout, t.timeMs, t.fromMs, t.oldData, t.recoveries, rand.Text())
 }
 
-// parseToken returns the zero token unless s was returned by encode.
+// parseToken returns a token without times or recoveries unless s was returned by encode.
 func parseToken(s string) (t token) {
-	if _, err := fmt.Sscanf(s, tokenLayout, &t.timeMs, &t.fromMs, &t.oldData, new(string)); err != nil {
-		return token{}
+	if _, err := fmt.Sscanf(s, tokenLayout, &t.timeMs, &t.fromMs, &t.oldData, &t.recoveries, new(string)); err != nil {
+		return token{recoveries: cluster.Recoveries{}.Code()}
 	}
 	return t
 }

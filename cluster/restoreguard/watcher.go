@@ -1,6 +1,7 @@
 package restoreguard
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
@@ -21,10 +22,14 @@ type watcher struct {
 	wake    chan struct{}
 	stopped chan struct{} // closed when run returns
 
-	compared   atomic.Bool
-	changed    atomic.Bool                  // the drive needs a new token
-	check      atomic.Pointer[pendingCheck] // nil if no shards need to be checked
-	reconnects uint64                       // result of Config.Reconnects at the start of the last check
+	compared     atomic.Bool
+	changed      atomic.Bool                  // the drive needs a new token
+	check        atomic.Pointer[pendingCheck] // nil if no shards need to be checked
+	lostRevision uint64                       // see Config.OnOlderDrive
+	reconnects   uint64                       // result of Config.Reconnects at the start of the last check
+
+	recoveriesMu sync.Mutex
+	recoveries   string // see token; empty until the first comparison
 
 	commitMu sync.Mutex
 	fromMs   int64 // of the newest token, which may not be recorded yet
@@ -147,6 +152,7 @@ func (w *watcher) update(ctx context.Context, timeout time.Duration) (err error)
 		return nil
 	}
 	next.timeMs = max(w.cfg.Now().UnixMilli(), parseToken(recorded).timeMs+1, parseToken(file.Last).timeMs+1)
+	next.recoveries = w.knownRecoveries()
 	if c := w.check.Load(); c != nil && !c.precaution.Load() { // the check must survive a restart
 		next.fromMs = min(next.fromMs, c.fromMs)
 	}
@@ -170,7 +176,20 @@ func (w *watcher) recordFindings(ctx context.Context, file tokenFile, doc *metap
 			return true, err
 		}
 	}
-	switch recorded := parseToken(string(doc.GetValue())); {
+	if older && !newer {
+		w.lostRevision = doc.GetRevision()
+	}
+	if w.lostRevision != 0 {
+		if err := w.cfg.OnOlderDrive(ctx, w.drive.ID(), w.lostRevision); err != nil {
+			return true, err
+		}
+	}
+	recorded := parseToken(string(doc.GetValue()))
+	w.recoveriesMu.Lock()
+	w.recoveries = cmp.Or(w.recoveries, recorded.recoveries)
+	w.recoveriesMu.Unlock()
+	w.followRecoveries()
+	switch {
 	case w.cfg.IsMetadata(w.drive.ID()):
 	case older:
 		w.cfg.Logger.Warn("a drive is older than the metadata, probably because it was restored; its missing shards will be rebuilt",
@@ -206,9 +225,37 @@ func (w *watcher) checkAfterReconnect(recorded token) {
 	}
 }
 
+func (w *watcher) knownRecoveries() string {
+	w.recoveriesMu.Lock()
+	defer w.recoveriesMu.Unlock()
+	return w.recoveries
+}
+
+// followRecoveries checks all shards if the recoveries have changed since the last check started.
+func (w *watcher) followRecoveries() {
+	w.recoveriesMu.Lock()
+	defer w.recoveriesMu.Unlock()
+	code := w.Guard.recoveries.Load()
+	if code == nil || w.recoveries == "" || w.recoveries == *code {
+		return
+	}
+	if w.recoveries = *code; !w.cfg.IsMetadata(w.drive.ID()) {
+		w.requestCheck(0)
+	}
+}
+
+// requestCheck starts a new check, which also covers the shards of any pending check.
 func (w *watcher) requestCheck(fromMs int64) {
-	w.check.Store(&pendingCheck{fromMs: fromMs})
-	wait.Signal(w.checkNeeded)
+	for {
+		old, c := w.check.Load(), &pendingCheck{fromMs: fromMs}
+		if old != nil {
+			c.fromMs = min(fromMs, old.fromMs)
+		}
+		if w.check.CompareAndSwap(old, c) {
+			wait.Signal(w.checkNeeded)
+			return
+		}
+	}
 }
 
 // reportNewerDrive reports that the metadata has lost a token that followed the given revision.

@@ -14,6 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/internal/health"
 	"holdfast/object"
 )
 
@@ -239,6 +240,36 @@ func (r *historyRun) rollBackAfterPowerCut() {
 	r.restoreService()
 	r.checkObjects()
 	r.restoreRedundancy()
+}
+
+// Only the restored node and the late one may have the last writes, which exceeds the tolerance.
+func TestRestoredVoterReportsElectionWithoutLateNode(t *testing.T) {
+	for _, late := range []bool{false, true} {
+		t.Run(fmt.Sprint("late=", late), func(t *testing.T) {
+			runScenario(t, 3, 1, func(c *cluster) {
+				c.repairAfter = time.Hour
+				c.formCluster()
+				r := newHistoryRun(c)
+				r.writeObjects(mustServe)
+				old, restored := r.takeSnapshot(), r.slots[0]
+				c.runLoadFor(time.Second)
+				time.Sleep(35 * time.Second) // until the drives have new tokens
+				r.writeBatch(mustServe)
+				for _, n := range r.nodes {
+					n.crash()
+				}
+				r.must(errors.Join(os.RemoveAll(restored.path()), copyTree(old.paths[restored], restored.path())))
+				if r.startNodes(r.slots[:2]); late {
+					c.awaitReadyNodes(r.nodes[:2]...)
+				}
+				r.startNodes(r.slots)
+				c.awaitReadyNodes(r.nodes...)
+				if s := c.status(); s.Problems.Has(health.MetadataRecovered, "") != late {
+					t.Errorf("%d objects are not served, and the status reports %v", len(r.readObjects()), s.Problems)
+				}
+			})
+		})
+	}
 }
 
 // chooseSurvivors returns some but not all drives of a single server, or the drives of some but not

@@ -74,11 +74,21 @@ func (l *loop) awaitsFirstElection(r *replica) bool {
 // awaitsTails reports whether r must not take part in an election yet, because its node has crashed and
 // a voter has not reported its tail.
 func (l *loop) awaitsTails(r *replica) bool {
-	isSilent := func(d id.Drive) bool {
+	return l.voteDelayUntil > 0 && l.awaitsFirstElection(r) && history.IsRandomTerm(r.hard.Term) && l.hasSilentVoter(r)
+}
+
+// hasSilentVoter reports whether a voter neither runs on this host nor has sent its claim.
+func (l *loop) hasSilentVoter(r *replica) bool {
+	return slices.ContainsFunc(r.config.MemberDrives(r.config.Voters()), func(d id.Drive) bool {
 		return l.host.driveLoop(d) == nil && l.claims[claimKey{r.group, d}].claim == nil
-	}
-	return l.voteDelayUntil > 0 && l.awaitsFirstElection(r) && history.IsRandomTerm(r.hard.Term) &&
-		slices.ContainsFunc(r.config.MemberDrives(r.config.Voters()), isSilent)
+	})
+}
+
+// MissedVoter reports whether a replica on a local drive has found neither a leader nor all other voters
+// after its start. If the drive was restored, it can then elect a leader that lacks the last writes.
+func (h *Host) MissedVoter(drive id.Drive) bool {
+	l := h.driveLoop(drive)
+	return l != nil && l.missedVoter.Load()
 }
 
 // exchangeTails makes a voter that has just started exchange claims with the other voters.
@@ -88,6 +98,9 @@ func (l *loop) exchangeTails(r *replica) {
 	}
 	if l.awaitsTails(r) {
 		r.electingUntil = l.tick + 3*uint64(l.cfg.ElectionTicks)
+	}
+	if l.tick+uint64(l.cfg.HeartbeatTicks) >= firstElectionTicks && l.hasSilentVoter(r) {
+		l.missedVoter.Store(true)
 	}
 	for _, d := range r.config.MemberDrives(r.config.Voters()) {
 		if d != l.drive.ID {
