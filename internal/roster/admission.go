@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"slices"
 	"time"
 
@@ -42,7 +41,7 @@ type conflict struct{ ours, theirs Process }
 
 // Check returns an error if the connection must be rejected.
 func (r *Roster) Check(ctx context.Context, h Handshake) error {
-	if h.Inbound && h.Peer.Ready && !h.isExempt() {
+	if h.Inbound && !h.isExempt() {
 		r.preferOwnJoinList(ctx, h)
 		if err := r.checkSource(ctx, h); err != nil {
 			return err
@@ -54,46 +53,15 @@ func (r *Roster) Check(ctx context.Context, h Handshake) error {
 // preferOwnJoinList makes a starting process connect to its own --join list before it judges a running
 // peer that is not in that list. Otherwise it would join a copy of the cluster that dialed first.
 func (r *Roster) preferOwnJoinList(ctx context.Context, h Handshake) {
-	if !h.Own.Ready && !r.HasPeers() && r.cfg.GreetJoinList != nil && !r.cfg.IsJoinAddress(h.Peer.Self.Address) {
+	if h.Peer.Ready && !h.Own.Ready && !r.HasPeers() && r.cfg.GreetJoinList != nil && !r.cfg.IsJoinAddress(h.Peer.Self.Address) {
 		r.cfg.GreetJoinList(ctx)
 	}
-}
-
-// checkSource returns an error if the peer is a clone that includes the memory, and thus the process
-// ID, of a running process.
-func (r *Roster) checkSource(ctx context.Context, h Handshake) error {
-	peer := h.Peer.Self
-	r.mu.Lock()
-	p := r.peer(peer.ID)
-	known := h.Source == p.source && (p.sourceExpiry.IsZero() || time.Now().Before(p.sourceExpiry))
-	r.mu.Unlock()
-	if host, _, _ := net.SplitHostPort(peer.Address); !peer.Storage || h.Source == host || known {
-		return nil
-	}
-	g, err := r.cfg.Probe(ctx, peer.Address) // not shared, because an earlier probe would lack the nonce
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	p = r.peer(peer.ID)
-	// A nonce is also missing if the dialer has timed out, so each attempt is probed again.
-	isClone, expiry := h.Source == p.cloneSource, time.Now().Add(failedProbeTTL)
-	if err == nil && g.Self.ID == peer.ID {
-		isClone, expiry = !slices.Contains(g.Dialing, h.Peer.Nonce), time.Time{}
-	}
-	if isClone {
-		if p.cloneSource = h.Source; p.source == h.Source { // it was admitted while the original did not respond
-			p.source = ""
-			p.disconnect()
-		}
-		return r.recordRejection(h, fmt.Errorf("%w: the process at %s is a clone of %s", ErrCopy, h.Source, peer))
-	}
-	p.source, p.sourceExpiry = h.Source, expiry
-	return nil
 }
 
 // Admit is called after Check has succeeded on both sides. It repeats the check and adds the peer
 // atomically. conn is closed if another process takes over the peer's identity.
 func (r *Roster) Admit(ctx context.Context, h Handshake, conn Conn) error {
-	return r.decide(ctx, h, func() { r.add(h.Peer, conn) })
+	return r.decide(ctx, h, func() { r.add(h, conn) })
 }
 
 // decide applies the rules, and calls accept with r.mu held if they allow the connection.

@@ -26,7 +26,8 @@
 // connection after the first frame. A greeting is a JSON object, whose unknown fields are ignored:
 //
 //	{"self": PROCESS, "cluster": ID or "", "started": TIME, "ready": BOOL, "withdrawn": BOOL,
-//	 "introduced": BOOL, "holders": [PROCESS, …], "nonce": STRING, "dialing": [STRING, …]}
+//	 "introduced": BOOL, "holders": [PROCESS, …], "nonce": STRING, "dialing": [STRING, …],
+//	 "greet_only": BOOL}
 //	PROCESS = {"id": STRING, "node": ID, "name": STRING, "address": "HOST:PORT", "storage": BOOL}
 //
 // A verdict is empty to accept the connection, and otherwise holds the reason for the rejection.

@@ -34,6 +34,8 @@ type Greeting struct {
 	Withdrawn  bool      `json:"withdrawn"`
 	Introduced bool      `json:"introduced"` // set only by the dialer; see Roster.Introduces
 	Holders    []Process `json:"holders"`
+	// GreetOnly is set by a dialer that closes the connection after the handshake.
+	GreetOnly bool `json:"greet_only,omitempty"`
 	// Nonce identifies the handshake, and is set only by the dialer. Dialing lists the nonces of the
 	// process's handshakes in progress.
 	Nonce   string   `json:"nonce,omitempty"`

@@ -20,9 +20,6 @@ const (
 	maxHolders = 4096
 	// maxPeers is the maximum number of tracked processes that have no open connection.
 	maxPeers = 4096
-	// greetingPeriod is how long after a peer's admission closed connections are expected, because the
-	// first ones only exchange rosters.
-	greetingPeriod = 10 * time.Second
 	// reportTTL is how long a rejection is reported. A running peer retries more often.
 	reportTTL = 30 * time.Second
 	// unrelatedGracePeriod is how long an unrelated peer is not reported. Nodes that start
@@ -74,15 +71,13 @@ type Roster struct {
 
 // peerState holds the results of the connections to one process.
 type peerState struct {
-	lastUsed            time.Time
-	conns               []Conn
-	admitted            bool
-	lostConn            bool      // the oldest connection was closed since the last one was admitted
-	source, cloneSource string    // the last sources that checkSource accepted and rejected
-	sourceExpiry        time.Time // zero if the process has confirmed source
-	firstAdmitted       time.Time
-	failedProbe         time.Time
-	excluded            error // the process is rejected for as long as it runs
+	lastUsed    time.Time
+	conns       []Conn
+	admitted    bool
+	lostConn    bool               // the oldest connection was closed since the last one was admitted
+	sources     map[string]*source // by IP address
+	failedProbe time.Time
+	excluded    error // the process is rejected for as long as it runs
 
 	firstRejected, lastRejected time.Time
 	report                      string // see Roster.Rejected
@@ -214,7 +209,8 @@ func (r *Roster) evictOldestPeer() {
 
 // add records an admitted connection, and merges the peer's roster. Only a process itself can
 // replace a holder, because the peer's other entries may be stale. r.mu must be held.
-func (r *Roster) add(peer Greeting, conn Conn) {
+func (r *Roster) add(h Handshake, conn Conn) {
+	peer := h.Peer
 	for _, p := range peer.Holders {
 		old, known := r.holders[p.Node]
 		if known && p.ID == peer.Self.ID && p.ID != old.ID {
@@ -229,13 +225,12 @@ func (r *Roster) add(peer Greeting, conn Conn) {
 		p.conns = slices.DeleteFunc(p.conns, isClosed)
 	}
 	p := r.peer(peer.Self.ID)
-	if !p.admitted {
-		p.firstAdmitted = time.Now()
-	}
-	if p.lostConn && time.Since(p.firstAdmitted) >= greetingPeriod {
+	if p.lostConn {
 		r.reconnects++
 	}
-	p.admitted, p.lostConn, p.conns = true, false, append(p.conns, conn)
+	if p.admitted, p.lostConn = true, false; !h.Own.GreetOnly && !peer.GreetOnly {
+		p.conns = append(p.conns, conn)
+	}
 	p.failedProbe, p.lastRejected, p.report = time.Time{}, time.Time{}, ""
 }
 

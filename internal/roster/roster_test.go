@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -121,38 +122,117 @@ func TestStartingNodeDoesNotJoinCopyThatDialsFirst(t *testing.T) {
 	join(t, original, starting, nil)
 }
 
-func TestCloneWithSameProcessIDIsRejected(t *testing.T) {
-	n := network{}
-	a, clone, original := n.start(t, "a1"), n.start(t, "b1"), n.start(t, "b1")
-	join(t, original, a, nil)
-	dial := func(r *Roster, source string, want error) {
-		t.Helper()
-		r.SetReady()
-		nonce, done := r.StartDial()
-		defer done()
-		h := Handshake{Own: a.Greeting("cluster"), Peer: r.Greeting("cluster"), Inbound: true, Source: source}
-		h.Peer.Nonce = nonce
-		if err := a.Check(t.Context(), h); !errors.Is(err, want) {
-			t.Errorf("from %s: got %v, want %v", source, err, want)
-		}
+// peerTimeout is the default timeout of package rpc for a probe and for a dial.
+const peerTimeout = 3 * time.Second
+
+// dialFrom runs the server's side of a handshake from a source IP address. An abandoned handshake has
+// timed out on the client before the server checks it.
+func dialFrom(t *testing.T, client, server *Roster, source string, abandoned bool) error {
+	nonce, done := client.StartDial()
+	defer done()
+	h := Handshake{Own: server.Greeting("cluster"), Peer: client.Greeting("cluster"), Inbound: true, Source: source}
+	if h.Peer.Nonce = nonce; abandoned {
+		done()
 	}
-	dial(original, "192.0.2.1", nil)
-	dial(clone, "192.0.2.2", ErrCopy)
-	dial(original, "192.0.2.3", nil) // a second interface
-	delete(n, "b1")                  // the link to the original is cut in one direction
-	dial(original, "192.0.2.1", nil)
-	dial(clone, "192.0.2.2", ErrCopy)
-	dial(clone, "192.0.2.4", nil)
-	n["b1"], a.peer("b1").sourceExpiry = original, time.Now()
-	dial(clone, "192.0.2.4", ErrCopy)
+	err := server.Check(t.Context(), h)
+	if err != nil && !abandoned {
+		err = server.Reject(h, err)
+	}
+	return err
+}
+
+// dropProbes makes the probes of r time out until restore is called.
+func dropProbes(r *Roster) (restore func()) {
+	probe := r.cfg.Probe
+	r.cfg.Probe = func(ctx context.Context, _ string) (Greeting, error) {
+		ctx, cancel := context.WithTimeout(ctx, peerTimeout)
+		defer cancel()
+		<-ctx.Done()
+		return Greeting{}, ctx.Err()
+	}
+	return func() { r.cfg.Probe = probe }
+}
+
+func TestCloneWithSameProcessIDIsRejected(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := network{}
+		a, clone, original := n.start(t, "a1"), n.start(t, "b1"), n.start(t, "b1")
+		conn := join(t, original, a, nil)
+		dial := func(r *Roster, source string, want error) {
+			t.Helper()
+			r.SetReady()
+			if err := dialFrom(t, r, a, source, false); !errors.Is(err, want) {
+				t.Errorf("from %s: got %v, want %v", source, err, want)
+			}
+		}
+		dial(original, "192.0.2.1", nil)
+		dial(clone, "192.0.2.2", ErrCopy)
+		dial(clone, "192.0.2.5", ErrCopy)
+		dial(original, "192.0.2.5", nil) // both are behind one NAT
+		dial(clone, "192.0.2.5", ErrCopy)
+		dial(original, "192.0.2.3", nil) // a second interface
+		restore := dropProbes(a)
+		dial(original, "192.0.2.1", nil)
+		dial(clone, "192.0.2.2", ErrCopy)
+		dial(clone, "192.0.2.4", nil)
+		if restore(); isClosed(conn) || len(a.Rejected()) != 1 {
+			t.Errorf("closed: %t; reports: %q", isClosed(conn), a.Rejected())
+		}
+		time.Sleep(failedProbeTTL)
+		if dial(clone, "192.0.2.4", ErrCopy); !isClosed(conn) {
+			t.Error("the connections that the clone may have opened are not closed")
+		}
+	})
+}
+
+func TestAbandonedHandshakeDoesNotMakePeerAClone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := network{}
+		a, b := n.start(t, "a1"), n.start(t, "b1")
+		conn := join(t, b, a, nil)
+		b.SetReady()
+		for range 2 {
+			if err := dialFrom(t, b, a, "192.0.2.1", true); errors.Is(err, ErrCopy) || len(a.Rejected()) > 0 || isClosed(conn) {
+				t.Errorf("got %v and %q; closed: %t", err, a.Rejected(), isClosed(conn))
+			}
+			restore := dropProbes(a)
+			if err := dialFrom(t, b, a, "192.0.2.1", false); err != nil {
+				t.Error(err)
+			}
+			restore()
+			time.Sleep(failedProbeTTL)
+		}
+	})
+}
+
+func TestDroppedProbesDoNotTimeOutDialsThroughNAT(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := network{}
+		a, b := n.start(t, "a1"), n.start(t, "b1")
+		join(t, b, a, nil)
+		dropProbes(a)
+		for i := range 6 {
+			if i == 2 {
+				b.SetReady()
+			}
+			start := time.Now()
+			if err := dialFrom(t, b, a, fmt.Sprint("192.0.2.", i%2), false); err != nil || time.Since(start) >= peerTimeout {
+				t.Errorf("dial %d: got %v after %s", i, err, time.Since(start))
+			}
+			time.Sleep(failedProbeTTL)
+		}
+	})
 }
 
 func TestOnlyLostConnectionsCountAsReconnects(t *testing.T) {
 	n := network{}
 	a, b := n.start(t, "a1"), n.start(t, "b1")
-	_ = join(t, b, a, nil).Close()
+	h, greeting := Handshake{Own: a.Greeting("cluster"), Peer: b.Greeting("cluster"), Inbound: true}, make(fakeConn)
+	h.Peer.Introduced, h.Peer.GreetOnly = true, true
+	if err := errors.Join(a.Admit(t.Context(), h, greeting), greeting.Close()); err != nil {
+		t.Fatal(err)
+	}
 	oldest := join(t, b, a, nil)
-	a.peer("b1").firstAdmitted = time.Now().Add(-greetingPeriod)
 	_ = join(t, b, a, nil).Close()
 	join(t, b, a, nil)
 	_ = oldest.Close()

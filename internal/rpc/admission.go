@@ -61,6 +61,7 @@ func (c *creds) exchangeRosters(ctx context.Context, info authInfo) error {
 		var done func()
 		h.Own.Nonce, done = cfg.Roster.StartDial()
 		defer done()
+		h.Own.GreetOnly = c.greetOnly
 	}
 	if err := c.serverFirst(func() error {
 		h.Own.Introduced = !h.Inbound && cfg.Roster.Introduces(c.dialed, h.Peer.Self)
@@ -85,6 +86,8 @@ func (c *creds) exchangeRosters(ctx context.Context, info authInfo) error {
 		return err
 	})
 	switch {
+	case rejection != nil && err == nil:
+		return cfg.Roster.Reject(h, rejection)
 	case rejection != nil:
 		return rejection
 	case err != nil:
@@ -152,7 +155,7 @@ func (p *Pool) Greet(ctx context.Context, address string) error {
 	if err != nil {
 		return fmt.Errorf("rpc: peer %s: %w", address, err)
 	}
-	info, _, err := (&creds{identity: p.identity, dialed: address}).handshake(ctx, raw, tls.Client, channelProtocol, oldProtocol)
+	info, _, err := (&creds{identity: p.identity, dialed: address, greetOnly: true}).handshake(ctx, raw, tls.Client, channelProtocol, oldProtocol)
 	if err != nil {
 		return err
 	}
