@@ -15,19 +15,25 @@ import (
 	"holdfast/internal/secret"
 )
 
-func TestPeerWithoutRosterMustBeGossipMember(t *testing.T) {
+// rosterNodes returns a function that starts a node of one cluster. A nil Config stands for a release
+// without rosters.
+func rosterNodes(t *testing.T, isOldMember func() bool) func(id.Node, *roster.Config) (*rpc.Pool, string, *roster.Roster) {
 	check := func(err error) {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	var member atomic.Bool
 	key, _, err := secret.LoadOrCreate(filepath.Join(t.TempDir(), "secret"), rand.Reader)
 	check(err)
-	start := func(node id.Node, r *roster.Roster) (*rpc.Pool, string) {
+	return func(node id.Node, cfg *roster.Config) (_ *rpc.Pool, _ string, r *roster.Roster) {
+		if cfg != nil {
+			r, err = roster.New(*cfg)
+			check(err)
+			t.Cleanup(r.Close)
+		}
 		identity, err := rpc.NewIdentity(rpc.Config{Secret: key, Node: node, Role: rpc.Storage, Rand: rand.Reader,
-			Cluster: func() id.Cluster { return id.Cluster{1} }, Roster: r, IsOldMember: func(id.Node) bool { return member.Load() }})
+			Cluster: func() id.Cluster { return id.Cluster{1} }, Roster: r, IsOldMember: func(id.Node) bool { return isOldMember() }})
 		check(err)
 		server, err := rpc.NewServer(identity, rpc.ServerConfig{})
 		check(err)
@@ -40,16 +46,36 @@ func TestPeerWithoutRosterMustBeGossipMember(t *testing.T) {
 			pool.Close()
 			server.Stop(t.Context())
 		})
-		return pool, l.Addr().String()
+		return pool, l.Addr().String(), r
 	}
-	r, err := roster.New(roster.Config{Self: roster.Process{ID: "1", Node: "a"}, IsJoinAddress: func(string) bool { return member.Load() },
+}
+
+func TestCloneIsReportedAfterExchangeOfVerdicts(t *testing.T) {
+	start, self := rosterNodes(t, func() bool { return false }), roster.Process{ID: "2", Node: "b", Address: "original:1", Storage: true}
+	cfg := roster.Config{Self: roster.Process{ID: "1", Node: "a"}, IsJoinAddress: func(string) bool { return true },
+		Probe: func(context.Context, string) (roster.Greeting, error) { return roster.Greeting{Self: self}, nil }}
+	_, address, server := start(id.Node{1}, &cfg)
+	cfg.Self = self
+	pool, _, clone := start(id.Node{2}, &cfg)
+	clone.SetReady()
+	for range 1000 { // the server records the clone after the client has returned
+		if pool.Greet(t.Context(), address) == nil {
+			t.Fatal("the clone was admitted")
+		} else if len(server.Rejected()) > 0 {
+			return
+		}
+	}
+	t.Error("the clone is not reported")
+}
+
+func TestPeerWithoutRosterMustBeGossipMember(t *testing.T) {
+	var member atomic.Bool
+	start := rosterNodes(t, member.Load)
+	current, currentAddress, _ := start(id.Node{1}, &roster.Config{Self: roster.Process{ID: "1", Node: "a"}, IsJoinAddress: func(string) bool { return member.Load() },
 		Probe: func(context.Context, string) (roster.Greeting, error) {
 			return roster.Greeting{}, errors.ErrUnsupported
 		}})
-	check(err)
-	defer r.Close()
-	current, currentAddress := start(id.Node{1}, r)
-	old, oldAddress := start(id.Node{2}, nil)
+	old, oldAddress, _ := start(id.Node{2}, nil)
 	for _, want := range []bool{false, true} {
 		member.Store(want)
 		_, inbound := rpc.CallJSON[int](t.Context(), old.Conn(currentAddress), "/test/Echo", 1)
