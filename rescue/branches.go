@@ -19,6 +19,7 @@ type branch []*disk.Replica
 // A copy starts a branch unless a later copy is known to reflect its changes. In doubt, a copy both
 // starts a branch and joins the later one, where it serves as a fallback for damaged records.
 func splitBranches(replicas []*disk.Replica) (branches []branch) {
+	disk.MarkForks(replicas)
 	var unplaced []*disk.Replica
 	for _, r := range slices.SortedStableFunc(slices.Values(replicas), func(a, b *disk.Replica) int {
 		return cmp.Or(compareLogPositions(b.LastSeen, a.LastSeen), cmp.Compare(a.Origin, b.Origin), b.Taken.Compare(a.Taken))
@@ -29,7 +30,7 @@ func splitBranches(replicas []*disk.Replica) (branches []branch) {
 		}
 		covered := false
 		for i, b := range branches {
-			plausible := r.Origin != disk.Superseded && generation(r) == generation(b[len(b)-1])
+			plausible := !r.IsSuperseded() && generation(r) == generation(b[len(b)-1])
 			if relation := b.relationOf(r, replicas); relation == disk.Ancestor || relation == disk.Unknown && plausible {
 				branches[i], covered = append(b, r), covered || b.covers(r, relation)
 			}
@@ -53,7 +54,9 @@ func (b branch) relationOf(r *disk.Replica, all []*disk.Replica) (relation disk.
 	for _, same := range all {
 		if same == r || isSameBackup(same, r) {
 			for _, later := range b {
-				relation = max(relation, same.RelationTo(later))
+				if relation = max(relation, same.RelationTo(later)); isSameBackup(r, later) && later.Origin == disk.Backup {
+					relation = max(relation, disk.Ancestor)
+				}
 			}
 		}
 	}
@@ -80,10 +83,12 @@ func (b branch) covers(r *disk.Replica, relation disk.Relation) bool {
 }
 
 // sortBranches applies the server's order of precedence, as far as the drives show it: the latest
-// recovery prevails unless it has lapsed, and then a history that no server has superseded. Ties stay in log order.
+// recovery prevails unless it has lapsed, and then a history that no server has superseded. The length
+// of a log does not rank the sides of a forked term, so the side with the latest change comes first.
+// Ties stay in log order.
 func sortBranches(branches []branch) {
 	superseded := func(b, other branch) int {
-		if slices.ContainsFunc(b, func(r *disk.Replica) bool { return r.Origin == disk.Superseded && !slices.Contains(other, r) }) {
+		if slices.ContainsFunc(b, func(r *disk.Replica) bool { return r.IsSuperseded() && !slices.Contains(other, r) }) {
 			return 1
 		}
 		return 0
@@ -95,7 +100,8 @@ func sortBranches(branches []branch) {
 		return 0
 	}
 	slices.SortStableFunc(branches, func(a, b branch) int {
-		return cmp.Or(lapsed(a)-lapsed(b), b.lastRecovery().Time.Compare(a.lastRecovery().Time), cmp.Compare(generation(b[0]), generation(a[0])), superseded(a, b)-superseded(b, a))
+		return cmp.Or(lapsed(a)-lapsed(b), b.lastRecovery().Time.Compare(a.lastRecovery().Time), cmp.Compare(generation(b[0]), generation(a[0])), superseded(a, b)-superseded(b, a),
+			cmp.Compare(b[0].Tip().Term, a[0].Tip().Term), cmp.Compare(b[0].LastChangeMs, a[0].LastChangeMs))
 	})
 }
 

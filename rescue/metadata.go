@@ -178,7 +178,7 @@ func (m *metadata) reportGroups(report *Report) {
 		if g.mayLackCommits() {
 			report.MinorityGroups = append(report.MinorityGroups, g.number)
 		}
-		if len(g.sources) > 0 && g.sources[0].log.Origin == disk.Superseded {
+		if len(g.sources) > 0 && g.sources[0].log.IsSuperseded() {
 			report.SupersededGroups = append(report.SupersededGroups, g.number)
 		}
 		for _, from := range g.sources {

@@ -110,7 +110,7 @@ func (s *sourceSet) replay(from source, apply func(index uint64, cmd *metapb.Com
 // mayLackCommits reports whether the voters without an intact log could form a quorum. If so, they
 // may have committed commands that none of the available replicas has.
 func (s *sourceSet) mayLackCommits() bool {
-	if len(s.sources) > 0 && s.sources[0].log.Origin != disk.Live {
+	if len(s.sources) > 0 && (s.sources[0].log.Origin != disk.Live || s.sources[0].log.IsSuperseded()) {
 		return true
 	}
 	for _, newest := range s.replicas {

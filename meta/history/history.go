@@ -73,6 +73,13 @@ func (h *History) findEnd(term uint64) (end EntryID, found, oldest bool) {
 // Diverged reports whether a and b have committed entries that cannot belong to one history.
 func Diverged(a, b *History) bool { return a.Excludes(b.Last) || b.Excludes(a.Last) }
 
+// Fork is evidence that two copies have different entries with the same term and index.
+type Fork struct {
+	Entry EntryID `json:"entry"`
+	// Checksum is the low 32 bits of the XXH3 hash of the entry's data in the prevailing history.
+	Checksum uint32 `json:"checksum"`
+}
+
 // CompareRecoveries returns a positive number if a recovery of a has superseded b, a negative number
 // if the reverse is true, and otherwise 0. Of two independent recoveries, the later one prevails,
 // because it is the operator's latest decision.

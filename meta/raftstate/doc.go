@@ -15,10 +15,11 @@
 //	"rf" | group u32                        raft ID u64 | lost members
 //
 // A kept replica belongs to another history of its group. Its record has the fields group, since,
-// last_change, recovery, quarantined, raft_id, range, applied, config (base64), log_range and
-// forked_in_term (its terms do not show the fork). The range holds its state, to which its whole log
-// was applied. If the replica had no usable state, the log range holds its entries instead:
-// index u64 (big-endian) → term u64 | command.
+// last_change, recovery, quarantined, raft_id, range, applied, config (base64), log_range and fork.
+// The range holds its state, to which its whole log was applied. If the replica had no usable state,
+// the log range holds its entries instead: index u64 (big-endian) → term u64 | command. After a fork
+// within one term, fork has the fields entry and checksum: the position of an entry that differs, and
+// the low 32 bits of the XXH3 hash of its data in the prevailing history.
 //
 // If a release up to 0.5.0 has forced a quorum, "rf" lists the lost members on whose behalf the replica
 // voted. Each item is a raft ID (u64), followed by one byte. The byte is 1 for a lost member, and 0

@@ -25,8 +25,8 @@ type Kept struct {
 	Config  []byte          `json:"config,omitempty"`
 	// LogRange holds the entries that could not be applied, if any. It also identifies the record.
 	LogRange uint64 `json:"log_range"`
-	// ForkedInTerm is set if another history may have different entries with the same terms and indexes.
-	ForkedInTerm bool `json:"forked_in_term,omitempty"`
+	// Fork is set if the replica was stopped because of a fork within one term.
+	Fork history.Fork `json:"fork,omitzero"`
 }
 
 func (k *Kept) key() []byte {

@@ -187,6 +187,7 @@ func (l *loop) checkEntry(r *replica, m *Message) bool {
 		})
 	} else if t := m.Raft.GetType(); m.Control != nil && m.From == r.config.Members[r.lead] ||
 		(t == pb.MsgApp || t == pb.MsgHeartbeat) && m.Raft.GetTerm() >= r.hard.Term {
+		r.fork = history.Fork{Entry: m.Stamp.Last, Checksum: m.Checksum}
 		l.yield(r.group, &history.History{}, func() {})
 	}
 	return false

@@ -9,11 +9,13 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/zeebo/xxh3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"holdfast/internal/testsupport/replicatest"
 	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftstate"
 	"holdfast/meta/replica"
 	"holdfast/proto/metapb"
 )
@@ -288,6 +290,12 @@ func TestForkWithinOneTermIsDetected(t *testing.T) {
 			s.reconnect()
 			s.expectQuarantined(follower)
 			s.expectKeys("later", "forgotten")
+			txn := s.drives[follower].KV.Begin(false)
+			defer txn.Discard()
+			kept, _ := raftstate.LoadKept(txn)
+			if f := kept[0].Fork; f.Entry.Term != g.Term || f.Entry.Index <= g.Last || f.Checksum == 0 || f.Checksum == uint32(xxh3.Hash(m.Entries[0].Data)) {
+				t.Errorf("the kept replica does not record the leader's entry: %+v", f)
+			}
 		})
 	}
 }

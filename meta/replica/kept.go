@@ -51,7 +51,6 @@ func (l *loop) freeze(r *replica) ([]*pb.Entry, error) {
 func (l *loop) yield(group uint32, winner *history.History, next func()) bool {
 	recovery := winner.LastRecovery()
 	k := raftstate.Kept{KeptReplica: raftgroup.KeptReplica{Group: group, Since: time.Now().UTC(), Quarantined: true}, LogRange: l.newRangeID()}
-	k.ForkedInTerm = winner.Last.Index == 0 && l.replicas[group] != nil && history.IsRandomTerm(l.replicas[group].hard.Term) // see checkEntry
 	own := l.halted[group].history
 	var entries []*pb.Entry
 	r := l.replicas[group]
@@ -60,7 +59,7 @@ func (l *loop) yield(group uint32, winner *history.History, next func()) bool {
 		if entries, err = l.freeze(r); err != nil {
 			return false
 		}
-		own, k.LastChange = r.history, r.lastChangeTime()
+		own, k.LastChange, k.Fork = r.history, r.lastChangeTime(), r.fork
 	}
 	if history.CompareRecoveries(winner, &own) > 0 {
 		k.Recovery, k.Quarantined = recovery.ID, !slices.Contains(recovery.Survivors, l.drive.ID)

@@ -98,6 +98,7 @@ type replica struct {
 	history   history.History
 	historyMu sync.Mutex
 	scheduled history.EntryID
+	fork      history.Fork // see checkEntry
 	// ahead is an entry that another replica has committed, and is valid until the tick aheadUntil.
 	// outdated is set if r would have been elected without it. See election.go.
 	ahead           history.EntryID

@@ -16,9 +16,10 @@ type Relation int
 
 // The relations. If several copies of one history give different results, the greatest one applies.
 const (
-	Unknown  Relation = iota // the entries that would decide it are gone
-	Ancestor                 // the other copy reflects every entry of this copy
-	Diverged                 // this copy has an entry that the other copy can never have
+	Unknown   Relation = iota // the entries that would decide it are gone
+	Ambiguous                 // the copy ends in a forked term, and its side is unknown
+	Ancestor                  // the other copy reflects every entry of this copy
+	Diverged                  // this copy has an entry that the other copy can never have
 )
 
 // Tip returns the last entry that the replica is known to have received. The entry may have been
@@ -34,6 +35,8 @@ func (r *Replica) RelationTo(later *Replica) Relation {
 	switch {
 	case later.excludes(tip) || r.conflictsWith(later):
 		return Diverged
+	case r.inForkedTerm && !later.hasLastCommandOf(r):
+		return Ambiguous
 	case later.hasEntry(tip), later.wasRolledBackTo(r):
 		return Ancestor
 	case !history.IsRandomTerm(tip.Term): // both histories can have had a leader for this term
@@ -54,7 +57,8 @@ func (r *Replica) Contradicts(other *Replica) bool {
 			return true
 		}
 	}
-	return other.excludes(history.EntryID{Index: r.Applied, Term: r.term}) || r.conflictsWith(other)
+	return other.excludes(history.EntryID{Index: r.Applied, Term: r.term}) || r.conflictsWith(other) ||
+		r.lostFork && !other.lostFork && other.Tip().Term >= r.Tip().Term
 }
 
 // LastRecovery returns the latest recovery in the replica's lineage, or the zero value.
@@ -87,15 +91,18 @@ func (r *Replica) findEntry(index uint64) *entry {
 }
 
 // conflictsWith reports whether the logs have different commands with the same index and term.
-func (r *Replica) conflictsWith(other *Replica) bool {
+func (r *Replica) conflictsWith(other *Replica) bool { return r.conflictingTerm(other) != 0 }
+
+// conflictingTerm returns the term of the first such command, or 0.
+func (r *Replica) conflictingTerm(other *Replica) uint64 {
 	for _, run := range r.allRuns {
 		for _, e := range run.entries {
 			if same := other.findEntry(e.index); same != nil && same.term == e.term && same.checksum != e.checksum {
-				return true
+				return e.term
 			}
 		}
 	}
-	return r.forkedInTerm != other.forkedInTerm && r.Origin != Backup && other.Origin != Backup
+	return 0
 }
 
 // rollbackIndexJump is the number of indexes that release 0.5.0 skipped in a rollback.

@@ -13,13 +13,13 @@ import (
 // keptRecord describes a replica that a server has stopped because it belongs to another history.
 // See FORMATS.md, "The KV".
 type keptRecord struct {
-	Group        uint32          `json:"group"`
-	RaftID       uint64          `json:"raft_id"`
-	Range        uint64          `json:"range"`
-	Applied      history.EntryID `json:"applied"`
-	Config       []byte          `json:"config"`
-	LogRange     uint64          `json:"log_range"`
-	ForkedInTerm bool            `json:"forked_in_term"`
+	Group    uint32          `json:"group"`
+	RaftID   uint64          `json:"raft_id"`
+	Range    uint64          `json:"range"`
+	Applied  history.EntryID `json:"applied"`
+	Config   []byte          `json:"config"`
+	LogRange uint64          `json:"log_range"`
+	Fork     history.Fork    `json:"fork"`
 }
 
 // keptReplicas returns the kept replicas in the database.
@@ -31,7 +31,7 @@ func (db *database) keptReplicas() (all []*Replica) {
 			db.recordDamage(db.path, fmt.Errorf("cannot read the record of a kept replica: %w", err))
 			continue
 		}
-		r := &Replica{Group: k.Group, Origin: Superseded, RaftID: k.RaftID, log: db.readKeptLog(k.LogRange), forkedInTerm: k.ForkedInTerm}
+		r := &Replica{Group: k.Group, Origin: Superseded, RaftID: k.RaftID, log: db.readKeptLog(k.LogRange), fork: k.Fork}
 		if r.initFromLogStart(); k.Range != 0 {
 			r.setState(k.Applied, k.Config)
 			r.setRange(db, k.Range)

@@ -82,16 +82,3 @@ func TestLineageDecidesRelationWithoutLogs(t *testing.T) {
 		}
 	}
 }
-
-func TestForkWithinTermIsKnownWithoutLogs(t *testing.T) {
-	term := history.NextTerm(2, 1, 7)
-	current := &Replica{}
-	current.setState(history.EntryID{Index: 20, Term: term}, encodeConfig())
-	current.selectUsableRun()
-	for forked, want := range map[bool]Relation{false: Ancestor, true: Diverged} {
-		record, _ := json.Marshal(raftstate.Kept{Range: 1, LogRange: 3, Applied: history.EntryID{Index: 7, Term: term}, Config: encodeConfig(), ForkedInTerm: forked})
-		if got := readKept(t, record, nil)[0].RelationTo(current); got != want {
-			t.Errorf("forked: %t: the relation is %d, want %d", forked, got, want)
-		}
-	}
-}

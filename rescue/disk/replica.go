@@ -70,8 +70,14 @@ type Replica struct {
 	Applied uint64
 	// RaftID identifies the replica within its group.
 	RaftID uint64
+	// LastChangeMs is the time of the last change, if the replica ends in a forked term and the time is
+	// known. It is set by MarkForks.
+	LastChangeMs int64
 
-	forkedInTerm bool // a server has found a conflict that the logs may no longer show
+	fork         history.Fork // the reason why a server has kept the replica, if any
+	inForkedTerm bool         // the last entry is in a term that has forked
+	lostFork     bool         // the replica is on the losing side of a fork within one term
+	appliedMs    int64        // time of the last change in the records, or 0
 
 	voters   []uint64          // Raft IDs of the voters as of Applied, or nil if unknown
 	term     uint64            // term of the command at Applied
@@ -291,6 +297,7 @@ func (db *database) loadStoredReplica(record row) *Replica {
 	r := &Replica{Group: binary.BigEndian.Uint32(group), RaftID: binary.LittleEndian.Uint64(config[8:]), forced: map[uint64]bool{}}
 	r.setState(history.EntryID{Index: binary.LittleEndian.Uint64(applied[8:]), Term: binary.LittleEndian.Uint64(applied[16:])}, config[24:])
 	r.setRange(db, binary.LittleEndian.Uint64(config))
+	r.appliedMs = int64((&decoder{b: applied[24:]}).u64())
 	forced, _ := db.get(append([]byte(forcedPrefix), group...)) // without it, the replica counts as a minority
 	if d := (decoder{b: forced}); d.u64() == r.RaftID {
 		for member, lost := d.u64(), d.u8(); !d.truncated; member, lost = d.u64(), d.u8() {

@@ -173,6 +173,8 @@ var plantedBugs = []plantedBug{
 	{"histories that went back in time win elections", "meta/replica/election.go", "return committed.Index > r.history.Last.Index &&", "return false &&", "./meta/replica", "TestRestoredVoterDoesNotLeadBehindStandby"},
 	{"histories lose their last write after a minority is restored", "meta/replica/election.go", "&& l.hasNewerVoter(r)", "&& false", "./meta/replica", "TestLastWriteSurvivesRollbackOfMinority"},
 	{"histories are not completed at a clean stop", "meta/replica/shutdown.go", "l.sendDelayedAppends(matchAllReplicas)", "", "./meta/replica", "TestCleanStopLeavesLastWriteOnAllReplicas"},
+	{"histories of one term are ranked by length in a rescue", "rescue/disk/forks.go", "markLosers(all, r.fork)", "", "./rescue", "TestForkWithinTermIsSavedSeparately"},
+	{"histories of one term are merged in a rescue", "rescue/disk/ancestry.go", "case r.inForkedTerm &&", "case false &&", "./rescue", "TestForkWithinTermIsSavedSeparately"},
 	{"histories admit a clone of a running process", "internal/roster/sources.go", "responds && slices.Contains(g.Dialing, h.Peer.Nonce)", "responds || slices.Contains(g.Dialing, h.Peer.Nonce)", "./internal/roster", "TestCloneWithSameProcessIDIsRejected"},
 	{"histories reject a peer whose dial has timed out", "internal/roster/sources.go", "case responds:\n", "case responds:\n\t\ts.cloneAt = time.Now()\n", "./internal/roster", "TestAbandonedHandshakeDoesNotMakePeerAClone"},
 	{"histories mix when a copy dials a starting node", "internal/roster/admission.go", "r.preferOwnJoinList(ctx, h)", "", "./internal/roster", "TestStartingNodeDoesNotJoinCopyThatDialsFirst"},
