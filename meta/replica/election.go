@@ -37,6 +37,9 @@ func (l *loop) step(r *replica, m *pb.Message) {
 	if t := m.GetType(); (t == pb.MsgPreVote || t == pb.MsgPreVoteResp) && l.awaitsTails(r) {
 		return
 	}
+	if t := m.GetType(); (t == pb.MsgVote || t == pb.MsgVoteResp) && r.isBeforeFirstLeader() && l.hasSilentVoter(r) {
+		l.missedVoter.Store(true)
+	}
 	if t := m.GetType(); t != pb.MsgPreVoteResp && t != pb.MsgTimeoutNow {
 		_ = r.node.Step(m) // an error only means that Raft ignored the message
 		return
@@ -66,26 +69,35 @@ func (r *replica) tail() history.EntryID {
 	return r.st.LastID()
 }
 
-// awaitsFirstElection reports whether r is a voter that has just restarted, and has had no leader since.
-func (l *loop) awaitsFirstElection(r *replica) bool {
-	return l.tick < firstElectionTicks && r.initialTail.Index > 1 && r.tail() == r.initialTail && r.leaderContactTick == 0
+// isBeforeFirstLeader reports whether r is a voter that has restarted, and has had no leader since. It
+// returns false for the terms of older releases, whose voters report no tails.
+func (r *replica) isBeforeFirstLeader() bool {
+	return r.initialTail.Index > 1 && r.tail() == r.initialTail && r.leaderContactTick == 0 && history.IsRandomTerm(r.initialTail.Term)
 }
 
-// awaitsTails reports whether r must not take part in an election yet, because its node has crashed and
-// a voter has not reported its tail.
+// awaitsTails reports whether r must not take part in an election yet, because a voter has not reported
+// its tail. That also applies after a clean stop, because the drive may be a copy from an earlier stop.
 func (l *loop) awaitsTails(r *replica) bool {
-	return l.voteDelayUntil > 0 && l.awaitsFirstElection(r) && history.IsRandomTerm(r.hard.Term) && l.hasSilentVoter(r)
+	return l.cfg.Transport != nil && l.tick < firstElectionTicks && r.isBeforeFirstLeader() && l.hasSilentVoter(r)
 }
 
-// hasSilentVoter reports whether a voter neither runs on this host nor has sent its claim.
+// recentClaim returns the claim of the group's replica on a drive, or nil if its tail may be outdated.
+func (l *loop) recentClaim(group uint32, d id.Drive) *history.Claim {
+	if c := l.claims[claimKey{group, d}]; l.tick < c.tick+tailTTLTicks {
+		return c.claim
+	}
+	return nil
+}
+
+// hasSilentVoter reports whether a voter neither runs on this host nor has recently sent its claim.
 func (l *loop) hasSilentVoter(r *replica) bool {
 	return slices.ContainsFunc(r.config.MemberDrives(r.config.Voters()), func(d id.Drive) bool {
-		return l.host.driveLoop(d) == nil && l.claims[claimKey{r.group, d}].claim == nil
+		return l.host.driveLoop(d) == nil && l.recentClaim(r.group, d) == nil
 	})
 }
 
-// MissedVoter reports whether a replica on a local drive has found neither a leader nor all other voters
-// after its start. If the drive was restored, it can then elect a leader that lacks the last writes.
+// MissedVoter reports whether a replica on a local drive has cast its first vote without the tails of all
+// voters. If the drive was restored, it may have elected a leader that lacks the last writes.
 func (h *Host) MissedVoter(drive id.Drive) bool {
 	l := h.driveLoop(drive)
 	return l != nil && l.missedVoter.Load()
@@ -93,14 +105,11 @@ func (h *Host) MissedVoter(drive id.Drive) bool {
 
 // exchangeTails makes a voter that has just started exchange claims with the other voters.
 func (l *loop) exchangeTails(r *replica) {
-	if !l.awaitsFirstElection(r) || !history.IsRandomTerm(r.hard.Term) {
+	if l.tick >= firstElectionTicks || !r.isBeforeFirstLeader() {
 		return
 	}
 	if l.awaitsTails(r) {
 		r.electingUntil = l.tick + 3*uint64(l.cfg.ElectionTicks)
-	}
-	if l.tick+uint64(l.cfg.HeartbeatTicks) >= firstElectionTicks && l.hasSilentVoter(r) {
-		l.missedVoter.Store(true)
 	}
 	for _, d := range r.config.MemberDrives(r.config.Voters()) {
 		if d != l.drive.ID {
@@ -116,8 +125,8 @@ func (l *loop) hasNewerVoter(r *replica) bool {
 		peers = l.localClaims(r)
 	}
 	for _, d := range r.config.MemberDrives(r.config.Voters()) {
-		if c := l.claims[claimKey{r.group, d}]; c.claim != nil && l.tick < c.tick+tailTTLTicks {
-			peers = append(peers, c.claim)
+		if c := l.recentClaim(r.group, d); c != nil {
+			peers = append(peers, c)
 		}
 	}
 	return slices.ContainsFunc(peers, func(peer *history.Claim) bool {

@@ -445,6 +445,35 @@ func TestLastWriteSurvivesRollbackOfMinority(t *testing.T) {
 	}
 }
 
+// The restored drive and the lagging one were stopped cleanly, so neither has a vote delay.
+func TestFirstElectionAfterCleanStopAwaitsLastWrite(t *testing.T) {
+	for _, delay := range []time.Duration{4 * time.Second, 20 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCustomSim(t, 1, 3, 1, 3, 1, allowLosses)
+			s.putKeys(1, 5)
+			s.waitEqual(1)
+			time.Sleep(5 * time.Second)
+			restore, lag := s.drives[0].Snapshot(), s.drives[1].Snapshot()
+			s.put("last")
+			s.restartOnly()
+			restore()
+			lag()
+			s.start(0)
+			s.start(1)
+			time.Sleep(delay)
+			s.startCrashed(2)
+			time.Sleep(10 * time.Second)
+			late := delay > 8*time.Second
+			if missed := s.host(0).MissedVoter(s.drives[0].ID); missed != late {
+				t.Errorf("delay %s: MissedVoter = %t", delay, missed)
+			}
+			if !late {
+				s.expectKeys("last", "never")
+			}
+		})
+	}
+}
+
 // Whichever replica is not restored has the last write, and knows that it is committed.
 func TestCleanStopLeavesLastWriteOnAllReplicas(t *testing.T) {
 	for newer := range 3 {
