@@ -9,7 +9,6 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/vfs"
 	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 	"holdfast/proto/metapb"
@@ -121,7 +120,7 @@ func (w *watcher) startToken() (t token, needed bool, finish func(error)) {
 		select {
 		case <-announced:
 		default:
-			if announced != nil && (err == nil || kind.Is(err, kind.Full) || vfs.IsFull(err)) { // moving shards must be able to free space
+			if announced != nil && err == nil {
 				close(announced)
 			}
 		}

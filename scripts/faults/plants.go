@@ -179,7 +179,10 @@ var plantedBugs = []plantedBug{
 	{"histories reject a peer whose dial has timed out", "internal/roster/sources.go", "case responds:\n", "case responds:\n\t\ts.cloneAt = time.Now()\n", "./internal/roster", "TestAbandonedHandshakeDoesNotMakePeerAClone"},
 	{"histories mix when a copy dials a starting node", "internal/roster/admission.go", "r.preferOwnJoinList(ctx, h)", "", "./internal/roster", "TestStartingNodeDoesNotJoinCopyThatDialsFirst"},
 	{"histories are not checked after a process was reverted", "cluster/restoreguard/watcher.go", "w.checkAfterReconnect(recorded)", "", "./cluster/restoreguard", "TestRevertedProcessChecksRecentShards"},
-	{"histories gain old shards without a token", "cluster/restoreguard/watcher.go", "(err == nil || kind", "(true || kind", "./cluster/restoreguard", "TestOldShardIsNotAcknowledgedWithoutToken"},
+	{"histories gain old shards without a token", "cluster/restoreguard/watcher.go", "announced != nil && err == nil", "announced != nil", "./cluster/restoreguard", "TestOldShardIsNotAcknowledgedWithoutToken"},
+	{"histories are not checked after a recovery", "cluster/restoreguard/watcher.go", "w.recoveries == *code {", "w.recoveries != \"\" {", "./cluster/restoreguard", "TestAllShardsAreCheckedOnceAfterRecovery"},
+	{"histories count as checked before a node has observed a recovery", "cluster/operations/collect.go", "p.distrustOutdatedChecks(reports, recoveries.digest)", "", "./cluster/operations", "TestRedundancyIsNotFullUntilNodesHaveObservedRecovery"},
+	{"histories lose their last write without a report", "meta/replica/election.go", "l.missedVoter.Store(true)", "", "./meta/replica", "TestFirstElectionAfterCleanStopAwaitsLastWrite"},
 	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
 }
