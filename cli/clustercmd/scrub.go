@@ -113,7 +113,7 @@ func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error 
 	return s.WaitUntil(ctx, func(st *operations.Status) (bool, error) {
 		var failed error
 		if !st.Scrub.Running {
-			failed = errors.Join(checkScrubComplete(st, &started), checkScrubCorruption(&st.Scrub.ScrubFindings, deep))
+			failed = errors.Join(checkScrubComplete(st, &started, deep), checkScrubCorruption(&st.Scrub.ScrubFindings, deep))
 		}
 		if s.JSON {
 			return !st.Scrub.Running, errors.Join(s.PrintJSON(&st.Scrub), failed)
@@ -134,7 +134,7 @@ func isScrubAdvancing(s *operations.Status) bool {
 }
 
 // checkScrubComplete returns an error if a finished scrub did not cover all data.
-func checkScrubComplete(st *operations.Status, started *operations.StartResult) error {
+func checkScrubComplete(st *operations.Status, started *operations.StartResult, deep bool) error {
 	switch r := &st.Scrub; {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
 		return errors.New("cannot compare shards on nodes running version 0.2.0; upgrade all nodes and run the scrub again")
@@ -147,6 +147,8 @@ func checkScrubComplete(st *operations.Status, started *operations.StartResult) 
 		return errors.New("scrub interrupted by a node restart; wait five minutes for the scrub to resume, or run it again")
 	case len(started.Failed) > 0:
 		return fmt.Errorf("cannot start the scrub on %s; try again when all nodes are reachable", display.Plural(len(started.Failed), "node"))
+	case deep && slices.ContainsFunc(r.Nodes, func(n operations.NodeScrub) bool { return n.NeverDeep }):
+		return errors.New("a node restarted before its deep scrub finished; run the scrub again")
 	}
 	return nil
 }
@@ -195,7 +197,7 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 		findings += "; " + display.Plural(status.DamagedObjects, "object") + " corrupt (see the node logs)"
 	}
 	if status.ClosedObjects > 0 {
-		findings += "; " + display.Plural(status.ClosedObjects, "object") + " skipped (SSE-C, or the KMS denied access to the key)"
+		findings += "; " + display.Plural(status.ClosedObjects, "object") + " checked without decryption (SSE-C, or the KMS denied access to the key)"
 	}
 	if status.UnreadObjects > 0 {
 		findings += "; " + display.Plural(status.UnreadObjects, "object") + " could not be read"

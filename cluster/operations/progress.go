@@ -6,7 +6,6 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/metabackup"
-	"holdfast/cluster/repair"
 	"holdfast/cluster/replicaplan"
 	"holdfast/internal/health"
 	"holdfast/internal/id"
@@ -112,7 +111,7 @@ func (o *Operator) Progress() Progress {
 		p.Repair = RepairStatus{Queued: st.Queued, LostData: st.Lost, DisputedData: st.Disputed, Rebuilt: st.Rebuilt, Failed: st.Failed, Garbage: st.Garbage, Reclaimed: st.Reclaimed, Orphans: st.Orphans}
 		p.Repair.RebuiltBytes, p.Repair.LeftBytes, p.Repair.BytesPerSecond = st.RebuiltBytes, st.QueuedBytes, st.BytesPerSecond
 		p.Repair.UnavailableData, p.MostDamaged = st.Unavailable, st.MostDamaged
-		p.Scrub = o.localScrubStatus(st)
+		p.Scrub = o.localScrubStatus()
 	}
 	if o.cfg.Rebalance == nil {
 		return p
@@ -158,12 +157,16 @@ func countUnreachableDrives(v *cluster.View) (drives int) {
 
 // localScrubStatus returns the state of this node's scrub. The total amount of work is estimated
 // from the number of shards on the local drives.
-func (o *Operator) localScrubStatus(stats repair.Stats) NodeScrub {
-	now := o.cfg.Repair.ScrubProgress()
+func (o *Operator) localScrubStatus() NodeScrub {
+	// The counts are final only if no scrub was running before or after they were read.
+	before, stats, now := o.cfg.Repair.ScrubProgress(), o.cfg.Repair.Stats(), o.cfg.Repair.ScrubProgress()
+	if before.Running && !now.Running {
+		now = before
+	}
 	s := NodeScrub{Node: o.cfg.Node.String(), Running: now.Running, Deep: now.Deep, Began: now.Began, Complete: stats.Scrubs, Last: stats.LastScrub, Resumed: stats.Resumed, Incomplete: stats.Incomplete,
 		ScrubFindings: ScrubFindings{Verified: stats.Verified, Damaged: stats.Damaged, SilentlyCorrupt: stats.Inconsistent, Undecided: stats.Undecided, Unread: stats.Unread,
 			Unrecoverable: stats.Unrecoverable, ReadObjects: stats.Objects.Read, DamagedObjects: stats.Objects.Damaged, ClosedObjects: stats.Objects.Closed, UnreadObjects: stats.Objects.Unread}}
-	s.Overrun, s.LimitPerDrive = now.Overrun, now.BytesPerSecond
+	s.Overrun, s.LimitPerDrive, s.NeverDeep = now.Overrun, now.BytesPerSecond, !stats.HasDeepScrub
 	v := o.cfg.Layout.View()
 	for i := range v.Drives {
 		if d := &v.Drives[i]; d.Local && d.Alive {

@@ -295,9 +295,9 @@ type ScrubFindings struct {
 	// Unrecoverable counts the objects or parts that have more corrupt or missing shards than parity.
 	Unrecoverable int64 `json:"unrecoverable_data,omitempty"`
 	Unread        int64 `json:"unread_shards,omitempty"` // shards on drives that did not respond
-	// The following fields hold the results of a deep scrub. ReadObjects counts intact objects, and
-	// DamagedObjects counts checksum failures. ClosedObjects counts objects that require a client's
-	// key, and UnreadObjects counts objects that could not be read.
+	// The following fields hold the results of the last deep scrub. ReadObjects counts intact objects,
+	// and DamagedObjects counts checksum failures. ClosedObjects counts objects that were checked
+	// without their key, and UnreadObjects counts objects that could not be read.
 	ReadObjects    int64 `json:"read_objects,omitempty"`
 	DamagedObjects int64 `json:"damaged_objects,omitempty"`
 	ClosedObjects  int64 `json:"client_key_objects,omitempty"`
@@ -319,6 +319,9 @@ type NodeScrub struct {
 	// Incomplete is set if the last scrub could not read everything.
 	Incomplete bool      `json:"incomplete,omitempty"`
 	Last       time.Time `json:"last,omitzero"`
+	// NeverDeep is set if no deep scrub has completed since the node started. Releases up to 0.5.0
+	// never set it.
+	NeverDeep bool `json:"never_deep,omitempty"`
 	// Resumed is set if the last completed scrub began before the node was restarted.
 	Resumed bool `json:"resumed,omitempty"`
 	// Overrun is set if the running scrub is too slow to finish within the scrub interval.

@@ -260,3 +260,14 @@ func TestDamageReportIsKeptUntilQueued(t *testing.T) {
 		w.checkShardsMatchRecords()
 	}
 }
+
+func TestOrdinaryScrubKeepsCountsOfDeepScrub(t *testing.T) {
+	w := newTestEnv(t, 6)
+	w.enableDeepScrub()
+	w.repair.scrub(t.Context(), true)
+	want := w.repair.Stats().Objects
+	w.repair.scrub(t.Context(), false)
+	if got := w.repair.Stats().Objects; got != want || want.Read == 0 {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}

@@ -172,7 +172,8 @@ type Stats struct {
 	Inconsistent  int64        // shards found to be inconsistent with the other shards of their data
 	Undecided     int64        // inconsistent data IDs whose corrupt shards the last scrub could not identify
 	Unrecoverable int64        // data IDs that had too few shards left in the last scrub
-	Objects       ObjectCounts // results of the last scrub if it was deep; Damaged persists until the next deep scrub
+	Objects       ObjectCounts // results of the last deep scrub
+	HasDeepScrub  bool         // a deep scrub has completed
 	Scrubs        int64        // completed scrubs
 	LastScrub     time.Time
 	ScrubInterval time.Duration // 0 if periodic scrubs are disabled
@@ -189,7 +190,7 @@ type Stats struct {
 type ObjectCounts struct {
 	Read    int64 `json:"read"`    // verified, possibly after rebuilding shards
 	Damaged int64 `json:"damaged"` // data does not match the checksum
-	Closed  int64 `json:"closed"`  // skipped because they require a customer key
+	Closed  int64 `json:"closed"`  // not decrypted because they require a customer key
 	Unread  int64 `json:"unread"`  // temporarily unreadable
 }
 

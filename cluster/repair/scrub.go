@@ -257,7 +257,10 @@ func (r *scrubber) scrubFrom(ctx context.Context, pos *scrubPosition) error {
 	begin, before, resumed := r.cfg.Now(), r.repairer.Stats(), pos.resumable()
 	r.updateStats(func(s *Stats) {
 		r.unresolved = unresolvedFindings{before.Undecided, before.Objects.Damaged}
-		s.Undecided, s.Unread, s.Unrecoverable, s.Objects = pos.Undecided, pos.Unread, pos.Unrecoverable, pos.Objects
+		s.Undecided, s.Unread, s.Unrecoverable = pos.Undecided, pos.Unread, pos.Unrecoverable
+		if pos.Deep { // an automatic scrub can start before a client has read the counts of a deep one
+			s.Objects = pos.Objects
+		}
 	})
 	if !resumed {
 		pos.DueMs = begin.UnixMilli()
@@ -305,7 +308,7 @@ func (r *scrubber) scrubFrom(ctx context.Context, pos *scrubPosition) error {
 	st := r.repairer.Stats()
 	r.repairer.Wake()
 	r.repairer.pruneUnreadable()
-	complete := !pos.Failed && st.Unread == 0 && st.Objects.Unread == 0
+	complete := !pos.Failed && st.Unread == 0 && (!pos.Deep || st.Objects.Unread == 0)
 	r.updateStats(func(s *Stats) { s.Incomplete = !complete })
 	if !complete {
 		return fmt.Errorf("cannot read all data and metadata; %d shards and %d objects were not read", st.Unread, st.Objects.Unread)
@@ -313,7 +316,7 @@ func (r *scrubber) scrubFrom(ctx context.Context, pos *scrubPosition) error {
 	r.updateStats(func(s *Stats) {
 		s.Scrubs, s.LastScrub, s.Resumed, r.unresolved.Undecided = s.Scrubs+1, r.cfg.Now(), resumed, 0
 		if pos.Deep {
-			r.unresolved.Damaged = 0
+			r.unresolved.Damaged, s.HasDeepScrub = 0, true
 		}
 	})
 	r.cfg.Logger.Info("scrub completed", "took", r.cfg.Now().Sub(begin).Round(time.Millisecond).String(), "shards", st.Verified-before.Verified,
