@@ -10,7 +10,6 @@ import (
 
 	"holdfast/internal/vfs"
 	"holdfast/node/drive/index"
-	"holdfast/node/drive/kv"
 	"holdfast/node/drive/log"
 )
 
@@ -115,7 +114,7 @@ func (d *Drive) moveFilesAside(name string, paths []string) error {
 	if err != nil {
 		return err
 	}
-	d.log.Warn("log segments that are newer than the copy were set aside", "to", aside, "files", len(paths))
+	d.log.Warn("files that do not continue the copy were set aside", "to", aside, "files", len(paths))
 	return errors.Join(d.cfg.FS.SyncDir(aside), d.cfg.FS.SyncDir(d.path(name)))
 }
 
@@ -124,8 +123,8 @@ func (d *Drive) openLiveCopy(ctx context.Context, heldSince time.Time) error {
 	d.log.Warn("the drive was copied from a running server; rebuilding its shard index", "backup_hold", !heldSince.IsZero())
 	d.clean, d.lastShutdown = false, shutdownMarker{} // the marker can only be left over from an earlier copy
 	for name, repair := range map[string]func() error{
-		badgerName: func() error { return kv.RewindManifest(ctx, d.path(badgerName)) },
-		raftName:   func() error { return log.RepairCopy(d.raftConfig()) },
+		badgerName: func() error { return d.repairCopiedDatabase(ctx) },
+		raftName:   d.repairCopiedRaftLog,
 	} {
 		_, err := d.cfg.FS.Stat(d.path(name))
 		if errors.Is(err, fs.ErrNotExist) {

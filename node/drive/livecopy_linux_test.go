@@ -166,8 +166,22 @@ func TestLiveCopyUsesEarlierManifest(t *testing.T) {
 	f.backUp("")
 	f.deleteMost()
 	f.backUp("/MANIFEST")
-	if aside := f.restore(f.target, 1, true).Quarantined(); len(aside) > 0 {
+	f.restore(f.target, 1, true)
+	if aside, _ := filepath.Glob(filepath.Join(f.target.Path, "*.damaged*", "MANIFEST")); len(aside) > 0 {
 		t.Errorf("set aside: %v", aside)
+	}
+}
+
+func TestLiveCopyKeepsUnlistedTablesAndRaftSegments(t *testing.T) {
+	f := newCopyFixture(t)
+	f.flush()
+	f.backUp("")
+	check(t, os.WriteFile(filepath.Join(f.target.Path, badgerName, "999999.sst"), nil, 0o600))
+	f.restore(f.target, 1, true)
+	for _, pattern := range []string{"badger.damaged/999999.sst", "raft.damaged/*.log"} {
+		if kept, _ := filepath.Glob(filepath.Join(f.target.Path, pattern)); len(kept) == 0 {
+			t.Errorf("no file matches %s", pattern)
+		}
 	}
 }
 

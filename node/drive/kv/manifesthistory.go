@@ -85,3 +85,19 @@ func RewindManifest(ctx context.Context, dir string) error {
 	}
 	return kind.Wrap(kind.Corrupt, cause, "kv: the copy has no complete set of tables")
 }
+
+// UnlistedTables returns the paths of the tables in dir that its manifest does not list.
+func UnlistedTables(dir string) (paths []string, err error) {
+	m, err := readManifest(dir, false)
+	if err != nil {
+		return nil, err
+	}
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		id, isTable := table.ParseFileID(e.Name())
+		if _, listed := m.levels[id]; isTable && !listed {
+			paths = append(paths, filepath.Join(dir, e.Name()))
+		}
+	}
+	return paths, err
+}

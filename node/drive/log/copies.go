@@ -156,6 +156,9 @@ func (r *recovery) repairCopy() error {
 	}
 	// Obsolete segments stay if they are intact, because the database may have been copied earlier.
 	first, segments := r.cfg.readFirst(), r.Segments()
+	if r.ids[len(r.ids)-1] < first { // the log would silently lack records from before the copy
+		return fmt.Errorf("%w: the copy has only segments that are older than segment %d", ErrCorrupt, first)
+	}
 	for i := start; i < len(r.ids); i++ {
 		chain, end, err := r.verifySegment(context.Background(), segments[i], r.chain, nil)
 		switch r.chain = chain; {

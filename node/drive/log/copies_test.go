@@ -86,3 +86,12 @@ func TestRepairCopyKeepsRecordsThatPrecedeTheCopy(t *testing.T) {
 		}
 	}
 }
+
+// All current segments vanished during the copy, so the remaining ones can lack older records.
+func TestRepairCopyRejectsOnlyLeftoverSegments(t *testing.T) {
+	_, moments := logMoments(t)
+	moments[2][firstName] = moments[len(moments)-1][firstName]
+	if err := RepairCopy(memConfig(newMemFS(t, moments[2]))); !errors.Is(err, ErrCorrupt) {
+		t.Errorf("got %v, want ErrCorrupt", err)
+	}
+}
