@@ -154,6 +154,7 @@ func (l *LossReport) newRequest(g *LostGroup, recovery history.Recovery) replica
 		}
 	}
 	recovery.Abandoned = slices.DeleteFunc(slices.Clone(g.Gone), func(d id.Drive) bool { return slices.Contains(l.online, d) })
+	recovery.Complete = l.isComplete(g)
 	request.Recovery = recovery
 	return request
 }

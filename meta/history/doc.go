@@ -21,5 +21,6 @@
 //	recoveries  empty, or a JSON array of the last 32 recoveries, oldest first
 //
 // A recovery has these fields: id, parent, time, source (the kind of copy), drive (of the source),
-// source_time, start (the first entry after the recovery), abandoned and survivors (drive IDs).
+// source_time, complete (the source has all changes from before a live copy), start (the first entry
+// after the recovery), abandoned and survivors (drive IDs).
 package history

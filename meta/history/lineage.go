@@ -31,6 +31,9 @@ type Recovery struct {
 	Source     string    `json:"source"`
 	Drive      id.Drive  `json:"drive"`
 	SourceTime time.Time `json:"source_time,omitzero"`
+	// Complete is set if the drives were copied from running servers, and the source has every change
+	// that was acknowledged before the copy began.
+	Complete bool `json:"complete,omitempty"`
 	// Start is the first entry after the recovery.
 	Start EntryID `json:"start"`
 	// Abandoned lists the drives that were declared lost. Survivors lists the online drives that had a

@@ -144,6 +144,9 @@ const InitialTerm = 1
 // again.
 var ErrReplicaLost = errors.New("replica: raft log or state is lost")
 
+// ErrLogBehind is an ErrReplicaLost for a log that ends before the state in the KV.
+var ErrLogBehind = fmt.Errorf("%w: the database is newer than the log", ErrReplicaLost)
+
 // Reconcile combines the recovered log with the state in the KV, and returns the state from which
 // the replica resumes. If the replica's state was never flushed to the KV, it resumes from the base
 // of its log.
@@ -181,6 +184,8 @@ func (r *Replica) Reconcile(kv *raftstate.State) (*raftstate.State, error) {
 		if r.Hard.Term < st.Applied.Term {
 			r.Hard.Term, r.Hard.Vote = st.Applied.Term, 0
 		}
+	case st.Applied.Index > r.Storage.Last():
+		return nil, fmt.Errorf("%w: applied index %d, last index %d", ErrLogBehind, st.Applied.Index, r.Storage.Last())
 	default:
 		return nil, fmt.Errorf("%w: applied index %d (term %d) does not match the log, which ends at index %d", ErrReplicaLost, st.Applied.Index, st.Applied.Term, r.Storage.Last())
 	}

@@ -118,7 +118,7 @@ func (o *openedDrive) restoreReplicas() {
 			continue
 		}
 		owned[st.RangeID] = true
-		l.markReplicaLost(group, st.RaftID, st.History(), fmt.Errorf("%w: the replica's log is missing", raftlog.ErrReplicaLost))
+		l.markReplicaLost(group, st.RaftID, st.History(), cmp.Or(lost[group], fmt.Errorf("%w: the replica's log is missing", raftlog.ErrReplicaLost)))
 	}
 	l.orphans = slices.DeleteFunc(o.ranges, func(r uint64) bool { return owned[r] })
 }

@@ -15,6 +15,7 @@ import (
 	"holdfast/meta/backup"
 	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
+	"holdfast/meta/raftlog"
 	"holdfast/meta/raftstate"
 )
 
@@ -61,6 +62,8 @@ type Source struct {
 	Index  uint64     `json:"index"`
 	Term   uint64     `json:"term"`
 	Voters []id.Drive `json:"voters,omitempty"`
+	// AheadOfLog is set if a StoppedReplica was stopped because it is newer than its intact log.
+	AheadOfLog bool `json:"ahead_of_log,omitempty"`
 	// History is not included in reports to the operator.
 	History *history.History `json:"history,omitempty"`
 	// Error is the reason why the copy is unusable, if any. Most damage is found only by Restore.
@@ -167,10 +170,14 @@ func (h *Host) SetAside(_ context.Context, location string) {
 }
 
 func (l *loop) findSources() ([]Source, error) {
+	aheadOfLog := map[uint32]bool{}
 	inUse, ok := runOnLoop(l.ctx, l, func(l *loop) map[uint32]bool {
 		inUse := map[uint32]bool{}
 		for group, r := range l.replicas {
 			inUse[group] = r.isIntactMember()
+		}
+		for group, halted := range l.halted {
+			aheadOfLog[group] = errors.Is(halted.err, raftlog.ErrLogBehind)
 		}
 		return inUse
 	})
@@ -191,7 +198,7 @@ func (l *loop) findSources() ([]Source, error) {
 		found = append(append(found, l.listDatabases()...), l.listBackups()...)
 	}
 	for i := range found {
-		found[i].Drive = l.drive.ID
+		found[i].Drive, found[i].AheadOfLog = l.drive.ID, found[i].Kind == StoppedReplica && aheadOfLog[found[i].Group]
 		l.sources.describeFailures(&found[i])
 	}
 	return found, nil
