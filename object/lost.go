@@ -53,6 +53,8 @@ type LostVersion struct {
 	Away bool `json:"away"`
 	// Corrupt is true if enough drives are online, but their shards are corrupt or missing.
 	Corrupt bool `json:"corrupt,omitempty"`
+	// Missing is true if a rollback has discarded the version. Shards and Needed are then 0.
+	Missing bool `json:"missing,omitempty"`
 }
 
 // LostCursor is the position at which a scan for lost versions resumes.
@@ -61,6 +63,8 @@ type LostCursor struct {
 	Group    uint32 `json:"group"`
 	Key      string `json:"key"`
 	Sequence uint64 `json:"sequence"`
+	// Missing is set instead during the search for missing versions, which the Engine does not perform.
+	Missing []byte `json:"missing,omitempty"`
 }
 
 // LostPage is one page of results from FindLostVersions.
@@ -170,7 +174,7 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 	switch n := len(a.Entries); {
 	case a.Truncated && n > 0:
 		last := a.Entries[n-1]
-		page.Next = &LostCursor{pos.Bucket, pos.Group, last.Key, last.Current.GetSequence()}
+		page.Next = &LostCursor{Bucket: pos.Bucket, Group: pos.Group, Key: last.Key, Sequence: last.Current.GetSequence()}
 	case pos.Group < e.cfg.Metadata.Groups():
 		page.Next = &LostCursor{Bucket: pos.Bucket, Group: pos.Group + 1}
 	}

@@ -58,6 +58,7 @@ func TestLiveCopyResumesAndNamesUnreadableObjects(t *testing.T) {
 	}
 	w.copyLive(t, "badger")
 	w.restoreCopies(t)
+	w.expectNoRollback(t)
 	servertest.Eventually(t, "the scrub names the object whose shards were not copied", func() bool {
 		var names []string
 		for page, err := w.first.Lost.FindLostVersions(t.Context(), "bucket", nil, ""); err == nil; page, err = w.first.Lost.FindLostVersions(t.Context(), "bucket", page.Next, "") {
@@ -78,6 +79,7 @@ func TestConsistentLiveCopyIsRecordedAsRecovery(t *testing.T) {
 	w.putObjects(t, 1000)
 	w.copyLive(t, "")
 	w.restoreCopies(t)
+	w.expectNoRollback(t)
 }
 
 func TestHeldCopyResumesFromStartOfHold(t *testing.T) {
@@ -101,6 +103,7 @@ func TestHeldCopyResumesFromStartOfHold(t *testing.T) {
 			w.copyLive(t, "badger")
 			w.copyLive(t, "raft")
 			w.restoreCopies(t)
+			w.expectNoRollback(t)
 		})
 	}
 }

@@ -36,13 +36,28 @@ func (l lostObjects) driveAvailability() object.DriveStatusFunc {
 	}
 }
 
+// PendingRollback implements admin.LostVersionFinder.
+func (l lostObjects) PendingRollback(ctx context.Context) (*operations.Rollback, error) {
+	return l.s.operator.PendingRollback(ctx)
+}
+
 // FindLostVersions implements admin.LostVersionFinder.
 func (l lostObjects) FindLostVersions(ctx context.Context, bucket string, cursor *object.LostCursor, confirm string) (*object.LostPage, error) {
 	e, serving, cluster := l.s.engine.Load(), l.driveAvailability(), l.s.core.storage.cluster.String()
 	if confirm != "" && confirm != cluster {
 		return nil, &operations.RejectedError{Code: operations.CodeInvalid, Reason: "to confirm that the data should be marked as lost, specify the cluster ID, " + cluster}
 	}
+	if confirm == "" && cursor != nil && cursor.Missing != nil {
+		rollback, err := l.PendingRollback(ctx)
+		if err != nil || rollback == nil {
+			return &object.LostPage{}, err
+		}
+		return l.s.findMissingVersions(ctx, bucket, cursor, rollback)
+	}
 	page, err := e.FindLostVersions(ctx, bucket, cursor, serving, l.s.operator.UnreadableData)
+	if err == nil && confirm == "" && page.Next == nil {
+		page.Next = &object.LostCursor{Missing: []byte{0}} // precedes all positions
+	}
 	for i := 0; err == nil && confirm != "" && i < len(page.Lost); i++ {
 		if v := &page.Lost[i]; !v.Away && !v.Corrupt {
 			err = e.MarkVersionLost(ctx, v, serving)

@@ -76,6 +76,7 @@ type server struct {
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
 	jobs                 *jobs.Runner                    // nil until the system group has responded
 	restoreGuard         *restoreguard.Guard             // nil until the system group has responded
+	missing              missingVersions
 	shutdown             shutdownHooks
 
 	certificate   servingCertificate

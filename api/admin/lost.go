@@ -5,6 +5,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 
+	"holdfast/cluster/operations"
 	"holdfast/identity/policy"
 	"holdfast/object"
 )
@@ -17,6 +18,8 @@ type LostVersionFinder interface {
 	// If confirmClusterID is the cluster's ID, it also marks unrecoverable versions as lost. A
 	// marked version no longer references the drives that are permanently missing.
 	FindLostVersions(ctx context.Context, bucket string, cursor *object.LostCursor, confirmClusterID string) (*object.LostPage, error)
+	// PendingRollback returns nil unless a rollback may have discarded versions.
+	PendingRollback(ctx context.Context) (*operations.Rollback, error)
 }
 
 // LostPage is one page of scan results. After is the cursor for the next page, and is empty on the
@@ -27,6 +30,8 @@ type LostPage struct {
 	After    string               `json:"after,omitempty"`
 	// Incomplete is set if a node did not report the corrupt shards that it has found.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Rollback is set on the last page if versions may be missing that the scan cannot name.
+	Rollback *operations.Rollback `json:"rollback,omitempty"`
 }
 
 // LostScan is the request of ListLost.
@@ -70,6 +75,8 @@ func scanLost(ctx context.Context, c *call, r LostMarking) (*LostPage, error) {
 			return nil, err
 		}
 		page.After = base64.RawURLEncoding.EncodeToString(raw)
+	} else if page.Rollback, err = c.cfg.Lost.PendingRollback(ctx); err != nil {
+		return nil, err
 	}
 	return page, nil
 }

@@ -14,6 +14,7 @@ import (
 	"holdfast/api/admin"
 	"holdfast/cli/display"
 	"holdfast/cli/session"
+	"holdfast/cluster/operations"
 	"holdfast/object"
 )
 
@@ -32,13 +33,18 @@ they were on drives that have been removed. The state "corrupt" means that a scr
 found too few intact shards on reachable drives. The command reads no shards itself, so run a scrub
 first to find all such versions. This requires release 0.5.0 on all nodes.
 
+After a rollback of the metadata, the command prints the period whose writes may be missing, until you
+acknowledge the recovery. It lists such a version as "missing" if its name survives in a ".damaged"
+directory of the node that serves the command. Clients may have deleted some of these versions.
+
 The metadata of lost objects still references the removed drives. As a result, those drives never
 become "retired", and they count as missing when you remove other drives. To drop the references,
 pass the cluster ID to --mark-lost. The objects remain in listings and keep their locks, but their
 data cannot be recovered even if the drives come back.
 
-Exit status: 0 if all versions are readable; 1 otherwise, or if a live node did not respond. With
---mark-lost: 0 if all unreadable versions were marked as lost; 1 if some are "away" or "corrupt".`,
+Exit status: 0 if all versions are readable; 1 otherwise, if writes may be missing, or if a live node
+did not respond. With --mark-lost: 0 if all unreadable versions were marked as lost; 1 if some are
+"away" or "corrupt".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 	}
@@ -90,7 +96,19 @@ func scanLostVersions(s *session.Session, markLost bool, fetch func(after string
 	if r.total.Incomplete && !markLost {
 		err = errors.Join(err, errors.New("a node did not respond, so versions with corrupt shards may be missing; run the command again"))
 	}
+	if r.total.Rollback != nil && !markLost {
+		err = errors.Join(err, describeRollback(r.total.Rollback))
+	}
 	return err
+}
+
+func describeRollback(r *operations.Rollback) error {
+	period := "before " + r.To.UTC().Format(time.DateTime)
+	if !r.From.IsZero() {
+		period = "between " + r.From.UTC().Format(time.DateTime) + " and " + r.To.UTC().Format(time.DateTime)
+	}
+	return fmt.Errorf(`the metadata was rolled back, so objects written %s UTC may be missing even if they are not listed; `+
+		`see "After a recovery" in docs/recover/lost-drives.md`, period)
 }
 
 func (r *lostReport) scan(markLost bool, fetch func(after string) (*admin.LostPage, error)) error {
@@ -107,6 +125,7 @@ func (r *lostReport) scan(markLost bool, fetch func(after string) (*admin.LostPa
 			}
 		}
 		t.Versions, t.Scanned, t.After = append(t.Versions, page.Versions...), t.Scanned+page.Scanned, page.After
+		t.Rollback = page.Rollback
 		if t.Incomplete = t.Incomplete || page.Incomplete; t.After == "" {
 			return nil
 		}
@@ -152,7 +171,7 @@ func (r *lostReport) finish() error {
 		return err
 	}
 	if !r.s.JSON {
-		if r.printed == 0 {
+		if r.printed == 0 && r.total.Rollback == nil {
 			fmt.Fprintf(r.s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(r.total.Scanned), "version"))
 		}
 		return nil
@@ -177,14 +196,17 @@ func printLostVersions(s *session.Session, versions []object.LostVersion, contin
 	}
 	t := display.NewTable("BUCKET", "KEY", "VERSION", ">SIZE", modified, ">SHARDS", "STATE")
 	for _, v := range versions {
-		state := "lost"
-		if v.Away {
+		state, shards := "lost", fmt.Sprintf("%d of %d", v.Shards, v.Needed)
+		switch {
+		case v.Away:
 			state = "away"
-		} else if v.Corrupt {
+		case v.Corrupt:
 			state = "corrupt"
+		case v.Missing:
+			state, shards = "missing", "-"
 		}
 		t.AddRow(v.Bucket, strconv.Quote(v.Key), v.VersionID, display.Bytes(v.Size),
-			v.Modified.UTC().Format(time.DateTime), fmt.Sprintf("%d of %d", v.Shards, v.Needed), state)
+			v.Modified.UTC().Format(time.DateTime), shards, state)
 	}
 	t.Print(s.Out)
 }

@@ -4,7 +4,9 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"strings"
 	"testing"
+	"time"
 
 	"holdfast/api/admin"
 	"holdfast/cli/display"
@@ -64,5 +66,15 @@ func TestStatusOmitsUnknownShardCount(t *testing.T) {
 	s := &operations.Status{Redundancy: operations.Redundancy{OfflineDrives: 2}}
 	if got, want := formatRedundancy(s), "NOT full: 2 drives offline"; got != want {
 		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestLostFailsAfterRollback(t *testing.T) {
+	s, out := newJSONSession()
+	s.JSON = false
+	rollback := &operations.Rollback{From: time.Unix(0, 0), To: time.Unix(60, 0)}
+	err := scanLostVersions(s, false, func(string) (*admin.LostPage, error) { return &admin.LostPage{Rollback: rollback}, nil })
+	if err == nil || !strings.Contains(err.Error(), "between 1970-01-01 00:00:00 and 1970-01-01 00:01:00 UTC") || out.Len() > 0 {
+		t.Errorf("error %v, output %q", err, out)
 	}
 }

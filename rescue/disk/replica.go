@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/binary"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -100,10 +99,7 @@ func (d *Drive) Replicas() []*Replica {
 	for _, entry := range entries {
 		switch name := entry.Name(); {
 		case strings.HasPrefix(name, databaseDirName+setAsideSuffix):
-			db := d.openDatabase(name)
-			// Valid checksums do not prove that it is complete: a compaction may have lost a table.
-			db.recordDamage(db.path, errors.New("a server has set this database aside"))
-			all = append(all, pairReplicas(SetAside, db, nil)...)
+			all = append(all, d.setAsideReplicas(name)...)
 		case strings.HasPrefix(name, raftDirName+setAsideSuffix):
 			all = append(all, pairReplicas(SetAside, &database{}, d.readRaftLog(name))...)
 		}
