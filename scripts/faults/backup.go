@@ -1,11 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,19 +26,23 @@ import (
 )
 
 // backupTool holds the shell commands that copy the directory "live", and restore it as "drill/live".
-// They are throttled, so that compactions and garbage collection become due during a copy.
-type backupTool struct{ name, backUp, heldFlags, harmlessExit, restore string }
+// They are the recipes of docs/recover/backup.md, but are throttled so that compactions and garbage
+// collection become due during a copy.
+type backupTool struct{ name, backUp, harmlessExit, restore string }
 
 func backupTools() []backupTool {
-	const exclude = " --exclude badger --exclude raft"
 	const restic = "RESTIC_PASSWORD=test restic --quiet --no-cache --repo restic "
 	return []backupTool{
-		{"tar", "tar --checkpoint=800 --checkpoint-action=sleep=1 -cf live.tar live", "", "1", "tar -xf live.tar -C drill"},
-		// Without --delete, the target accumulates obsolete files.
-		{"rsync", "rsync -a --bwlimit=5m live rsync/", exclude, "24", "rsync -a rsync/ drill/"},
-		{"restic", "[ -d restic ] || " + restic + "init; " + restic + "--limit-upload 3000 backup live", exclude, "0", restic + "restore latest --target drill"},
+		{"tar", "tar --checkpoint=800 --checkpoint-action=sleep=1 -cf live.tar $EXCLUDE live", "1", "tar -xf live.tar -C drill"},
+		{"rsync", "rsync --bwlimit=5m -a --delete $EXCLUDE live/ mirror/", "24", "rsync -a mirror/ drill/live/"},
+		{"restic", "[ -d restic ] || " + restic + "init; " + restic + "--limit-upload 3000 backup $EXCLUDE live", "0", restic + "restore latest --target drill"},
+		// The target of this job accumulates obsolete files.
+		{"rsync-without-delete", "rsync --bwlimit=5m -a $EXCLUDE live/ archive/", "24", "rsync -a archive/ drill/live/"},
 	}
 }
+
+// heldExclusions sets $EXCLUDE for a copy during a hold. It is empty for other copies.
+const heldExclusions = "EXCLUDE='--exclude badger --exclude raft'; "
 
 func backupRequirements() []requirement { return []requirement{needNamespaces, needBackupTools} }
 
@@ -45,7 +51,8 @@ func backupMain(args []string) error {
 	fs := flag.NewFlagSet("backup", flag.ContinueOnError)
 	names := fs.String("layout", "1x1,1x6,3x2", "comma-separated layouts, as nodes x drives per node")
 	held := fs.Int("restores", 20, "total number of copies during a hold")
-	unannounced := fs.Int("unannounced", 3, "number of copies without a hold, for each layout with one node")
+	unannounced := fs.Int("unannounced", 4, "number of copies without a hold, for each layout with one node")
+	only := fs.String("tool", "", "use only the tools whose names start with this prefix")
 	fs.Uint64Var(&e.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
 	fs.StringVar(&e.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
 	fs.BoolVar(&e.keep, "keep", false, "keep the drives and logs if the run fails")
@@ -53,11 +60,15 @@ func backupMain(args []string) error {
 	if err := fs.Parse(args); err != nil {
 		return err
 	}
+	tools := slices.DeleteFunc(backupTools(), func(t backupTool) bool { return !strings.HasPrefix(t.name, *only) })
+	if len(tools) == 0 {
+		return fmt.Errorf("unknown tool %q; use tar, rsync or restic", *only)
+	}
 	return runIsolated("backup: live copies of the layouts "+*names, e, func(ctx context.Context, dir string) error {
 		page, layouts := report.New("backup", e.seed, 0), strings.Split(*names, ",")
 		_, err := netns.New(ctx)
 		for i := 0; err == nil && i < len(layouts); i++ {
-			t := &backupTest{isolationConfig: e, page: page, layout: layouts[i], dir: filepath.Join(dir, layouts[i])}
+			t := &backupTest{isolationConfig: e, page: page, tools: tools, layout: layouts[i], dir: filepath.Join(dir, layouts[i])}
 			if _, err := fmt.Sscanf(t.layout, "%dx%d", &t.nodes, &t.drives); err != nil || t.nodes < 1 || t.drives < 1 {
 				return fmt.Errorf("invalid layout %q; write nodes x drives per node, such as 3x2", t.layout)
 			}
@@ -73,6 +84,7 @@ func backupMain(args []string) error {
 type backupTest struct {
 	*isolationConfig
 	page          *report.Report
+	tools         []backupTool
 	layout, dir   string
 	nodes, drives int
 	live          *fleet
@@ -107,14 +119,14 @@ func (t *backupTest) execute(ctx context.Context, held, unannounced int) error {
 		unannounced = 0
 	}
 	for round := range held + unannounced {
-		tool := backupTools()[round%len(backupTools())]
+		tool := t.tools[round%len(t.tools)]
 		name := fmt.Sprintf("%s, %s, %s", t.layout, tool.name, map[bool]string{true: "held", false: "unannounced"}[round < held])
 		t.page.RecordFault(name)
 		if err := t.runRound(ctx, name, tool, round < held); err != nil {
 			return fmt.Errorf("copy %d (%s): %w", round+1, name, err)
 		}
 	}
-	return t.verify(ctx, t.layout+", the original after all drills", t.live, t.objects.generations, true)
+	return t.verify(ctx, t.layout+", the original after all drills", t.live, t.objects.writes, true)
 }
 
 func (t *backupTest) populate(ctx context.Context) (err error) {
@@ -153,7 +165,7 @@ func (t *backupTest) runRound(ctx context.Context, name string, tool backupTool,
 	if err := t.objects.writeAll(ctx); err != nil {
 		return err
 	}
-	acknowledged := t.objects.generations
+	acknowledged := t.objects.writes
 	tables, _ := filepath.Glob(filepath.Join(t.dir, "live/*/badger/*.sst"))
 	shell := func(script string) []string { return []string{"sh", "-c", `cd "$0" || exit 2; ` + script, t.dir} }
 	run := func(script string) error {
@@ -164,9 +176,9 @@ func (t *backupTest) runRound(ctx context.Context, name string, tool backupTool,
 	}
 	overwrites, err := t.objects.overwriteDuring(ctx, func() error {
 		if !held { // restic exits with 3 if a file has vanished, and rsync with 23 if it has shrunk
-			return run(tool.backUp + "; case $? in 0|3|23|" + tool.harmlessExit + ") ;; *) exit 2; esac")
+			return run("EXCLUDE=; " + tool.backUp + "; case $? in 0|3|23|" + tool.harmlessExit + ") ;; *) exit 2; esac")
 		}
-		_, err := t.live.runAdmin(ctx, append([]string{"backup", "run", "--allow-exit", tool.harmlessExit, "--"}, shell(tool.backUp+tool.heldFlags)...)...)
+		_, err := t.live.runAdmin(ctx, append([]string{"backup", "run", "--allow-exit", tool.harmlessExit, "--"}, shell(heldExclusions+tool.backUp)...)...)
 		return err
 	})
 	if err != nil {
@@ -187,34 +199,42 @@ func (t *backupTest) runRound(ctx context.Context, name string, tool backupTool,
 }
 
 // verify runs the checks of a restore drill, and then reads every version. Unless the store must be
-// complete, a version may be unreadable if the checks name it, or absent if the status reports a recovery.
-func (t *backupTest) verify(ctx context.Context, name string, f *fleet, acknowledged backupGenerations, complete bool) error {
-	_, scrubErr := f.runAdmin(ctx, "scrub", "--deep", "--wait", "--interval", "500ms")
+// complete, a version may be unreadable if "lost" names it, or absent if it was written in the period
+// that "lost" reports. In both cases "lost" must fail.
+func (t *backupTest) verify(ctx context.Context, name string, f *fleet, acknowledged backupWrites, complete bool) error {
+	scrubOut, scrubErr := f.runAdmin(ctx, "scrub", "--deep", "--wait", "--interval", "500ms")
 	out, lostErr := f.runAdmin(ctx, "lost", "--json")
 	var lost admin.LostPage
-	if err := json.Unmarshal(out, &lost); err != nil || complete && (scrubErr != nil || lostErr != nil) {
-		return errors.Join(err, scrubErr, lostErr)
+	if err := json.Unmarshal(out, &lost); err != nil || lost.Incomplete || complete && (scrubErr != nil || lostErr != nil) {
+		return fmt.Errorf("the drill has failed: %w", errors.Join(err, scrubErr, lostErr))
 	}
-	var status struct {
-		RecoveryCode string `json:"recovery_code"`
+	if hasFindings := len(lost.Versions) > 0 || lost.Rollback != nil; hasFindings != (lostErr != nil) {
+		return errors.Join(fmt.Errorf("the exit status of admin lost does not match its output %.500q", out), lostErr)
 	}
-	if out, err := f.runAdmin(ctx, "status", "--json"); json.Unmarshal(out, &status) != nil {
-		return fmt.Errorf("invalid status %q: %w", out, err)
+	if complete && !bytes.Contains(scrubOut, []byte("objects checked")) {
+		return fmt.Errorf("the scrub has not checked the SSE-C objects: %s", scrubOut)
 	}
 	var failures []error
-	var unchanged, intact, absent int
-	record := func(bucket, key string, isUnchanged bool, err error) {
-		named := slices.ContainsFunc(lost.Versions, func(v object.LostVersion) bool { return v.Bucket == bucket && v.Key == key })
-		rolledBack := errors.Is(err, errOutdated) && status.RecoveryCode != ""
-		if err != nil && (complete || errors.Is(err, errWrongContent) || !named && !rolledBack) {
-			failures = append(failures, fmt.Errorf("%s/%s: %w", bucket, key, err))
+	var unchanged, intact, named, inPeriod int
+	record := func(v *stock.Version, isUnchanged bool, err error) {
+		isNamed := slices.ContainsFunc(lost.Versions, func(l object.LostVersion) bool {
+			return l.Bucket == v.Bucket && l.Key == v.Key && l.VersionID == v.ID
+		})
+		isAbsent := errors.Is(err, errOutdated) || minio.ToErrorResponse(err).StatusCode == http.StatusNotFound
+		isInPeriod := isAbsent && lost.Rollback != nil && !v.Acknowledged.Before(lost.Rollback.From) && !v.Acknowledged.After(lost.Rollback.To)
+		if err != nil && (complete || errors.Is(err, errWrongContent) || !isNamed && !isInPeriod) {
+			failures = append(failures, fmt.Errorf("%s/%s: %w", v.Bucket, v.Key, err))
 		}
-		if isUnchanged {
-			if unchanged++; err == nil {
-				intact++
-			} else if rolledBack {
-				absent++
-			}
+		if !isUnchanged {
+			return
+		}
+		switch unchanged++; {
+		case err == nil:
+			intact++
+		case isNamed:
+			named++
+		case isInPeriod:
+			inPeriod++
 		}
 	}
 	core := f.fronts.All()[0].Core()
@@ -223,11 +243,13 @@ func (t *backupTest) verify(ctx context.Context, name string, f *fleet, acknowle
 		if corrupt {
 			err = errWrongContent
 		}
-		record(v.Bucket, v.Key, true, err)
+		record(v, true, err)
 	}
-	for n, generation := range acknowledged {
-		record(stock.Plain, backupKey(n), !isOverwritten(n), t.objects.verify(ctx, core, n, generation))
+	for n, w := range acknowledged {
+		v := &stock.Version{Bucket: stock.Plain, Key: backupKey(n), ID: "null", Acknowledged: w.acknowledged}
+		record(v, !isOverwritten(n), t.objects.verify(ctx, core, n, w.generation))
 	}
-	t.page.RecordCheck("%s: %d of %d unchanged versions are intact, and %d were rolled back; admin lost names %d versions", name, intact, unchanged, absent, len(lost.Versions))
+	t.page.RecordCheck("%s: of %d unchanged versions, %d are intact, %d are named, and %d are only in the reported period; admin lost names %d versions, reports a rollback: %t",
+		name, unchanged, intact, named, inPeriod, len(lost.Versions), lost.Rollback != nil)
 	return errors.Join(failures[:min(len(failures), 10)]...)
 }

@@ -21,15 +21,18 @@ var (
 	errWrongContent = errors.New("the content was never written")
 )
 
-// backupGenerations holds the number of acknowledged writes of each object.
-type backupGenerations [240]int
+// backupWrites holds the number and the time of the last write of each object.
+type backupWrites [240]struct {
+	generation   int
+	acknowledged time.Time
+}
 
 // backupObjects writes SSE-C objects. The overwritten ones share their log segments with the others,
 // which garbage collection must therefore move.
 type backupObjects struct {
-	core        *minio.Core
-	key         encrypt.ServerSide
-	generations backupGenerations
+	core   *minio.Core
+	key    encrypt.ServerSide
+	writes backupWrites
 }
 
 func newBackupObjects(core *minio.Core, seed uint64) (*backupObjects, error) {
@@ -52,14 +55,15 @@ func backupBody(n, generation int) []byte {
 }
 
 func (o *backupObjects) write(ctx context.Context, n int) error {
-	o.generations[n]++
-	body := backupBody(n, o.generations[n])
+	o.writes[n].generation++
+	body := backupBody(n, o.writes[n].generation)
 	_, err := o.core.Client.PutObject(ctx, stock.Plain, backupKey(n), bytes.NewReader(body), int64(len(body)), minio.PutObjectOptions{ServerSideEncryption: o.key})
+	o.writes[n].acknowledged = time.Now()
 	return err
 }
 
 func (o *backupObjects) writeAll(ctx context.Context) (err error) {
-	for n := 0; err == nil && n < len(o.generations); n++ {
+	for n := 0; err == nil && n < len(o.writes); n++ {
 		err = o.write(ctx, n)
 	}
 	return err
@@ -69,7 +73,7 @@ func (o *backupObjects) writeAll(ctx context.Context) (err error) {
 func (o *backupObjects) overwriteDuring(ctx context.Context, do func() error) (count int, err error) {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
-	for n, tick := 0, time.Tick(7*time.Millisecond); err == nil; n = (n + 1) % len(o.generations) {
+	for n, tick := 0, time.Tick(7*time.Millisecond); err == nil; n = (n + 1) % len(o.writes) {
 		select {
 		case err := <-done:
 			return count, err
@@ -95,7 +99,7 @@ func (o *backupObjects) verify(ctx context.Context, core *minio.Core, n, acknowl
 	if err != nil {
 		return err
 	}
-	for generation := o.generations[n]; generation > 0; generation-- {
+	for generation := o.writes[n].generation; generation > 0; generation-- {
 		if generation < acknowledged {
 			err = errOutdated
 		}

@@ -39,6 +39,7 @@ type Version struct {
 	Until           time.Time
 	Hold            bool
 	Encryption      string // SSE-C, SSE-S3, SSE-KMS or ""
+	Acknowledged    time.Time
 }
 
 // Dataset writes test objects to a cluster and tracks their expected state.
@@ -181,7 +182,7 @@ func (d *Dataset) addVersion(v *Version, id string) {
 		v.ID = "null"
 		d.versions = slices.DeleteFunc(d.versions, func(o *Version) bool { return o.Bucket == v.Bucket && o.Key == v.Key })
 	}
-	d.versions = append(d.versions, v)
+	d.versions, v.Acknowledged = append(d.versions, v), time.Now()
 	d.markNewest(v.Bucket, v.Key)
 }
 
