@@ -144,6 +144,7 @@ func (s *server) initMetadataBackups() (err error) {
 	s.backups, err = metabackup.New(metabackup.Config{
 		Groups: st.host, View: s.directory.View, Off: s.cfg.NoMetadataBackup, Now: time.Now, Logger: s.cfg.Logger,
 		Dial: s.dialPeer, Kept: st.host.Kept, OnHold: s.held.Store,
+		IsIntact: func(ctx context.Context) bool { return s.operator.Status(ctx).Redundancy.Full },
 		Drive: func(driveID id.Drive) (metabackup.Drive, bool) {
 			d, _ := st.routes.Drive(driveID)
 			local, ok := d.(metabackup.Drive)

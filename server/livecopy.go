@@ -2,12 +2,14 @@ package server
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
 	"holdfast/cluster"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
+	metaclient "holdfast/meta/client"
 	"holdfast/node/drive"
 )
 
@@ -27,6 +29,30 @@ func isLiveCopy(d *drive.Drive) bool {
 	return copied
 }
 
+// slowCopyFactor is how many times as long as the other drives a live copy may take to open.
+const slowCopyFactor = 3
+
+// waitForSlowCopies gives the slow drives more time if another drive is a live copy, because the slowest
+// copy may have the newest metadata. It removes the drives that finish from slow.
+func waitForSlowCopies(ctx context.Context, drives []*drive.Drive, slow map[int]<-chan struct{}, start time.Time) {
+	anyCopy := false
+	for i := range drives {
+		anyCopy = anyCopy || slow[i] == nil && drives[i] != nil && isLiveCopy(drives[i])
+	}
+	if !anyCopy {
+		return
+	}
+	ctx, cancel := context.WithDeadline(ctx, start.Add(slowCopyFactor*time.Since(start)))
+	defer cancel()
+	for i, opened := range slow {
+		select {
+		case <-opened:
+			delete(slow, i)
+		case <-ctx.Done():
+		}
+	}
+}
+
 // joinAndWaitReady calls join, and waits until all groups have leaders. If the drives were copied from
 // running servers, it recovers the groups meanwhile. Later damage always needs an operator.
 func (s *server) joinAndWaitReady(ctx context.Context) error {
@@ -40,7 +66,7 @@ func (s *server) joinAndWaitReady(ctx context.Context) error {
 	if err := s.core.meta.WaitReady(ctx); err != nil {
 		return err
 	}
-	st.ready.Store(true)
+	st.metadata.Store(s.core.meta)
 	drives := st.listDrives()
 	wait.ExceptStragglers(len(drives), time.Second, func(i int) bool {
 		st.markInService(drives[i])
@@ -49,14 +75,37 @@ func (s *server) joinAndWaitReady(ctx context.Context) error {
 	return nil
 }
 
-// markInService calls d.MarkInService if the server is ready.
+// recordCopyTimeout is how long a drive that is opened late waits for the record of its repair.
+const recordCopyTimeout = time.Minute
+
+// markInService calls d.MarkInService if the server is ready. It first records the repair of a live copy.
 func (s *storage) markInService(d *drive.Drive) {
-	if !s.ready.Load() || d.Status().Out {
+	m := s.metadata.Load()
+	if m == nil || d.Status().Out {
 		return
 	}
-	if err := d.MarkInService(); err != nil {
+	ctx, cancel := context.WithTimeout(context.Background(), recordCopyTimeout)
+	defer cancel()
+	err := s.recordRepair(ctx, m, d)
+	if err == nil {
+		err = d.MarkInService()
+	}
+	if err != nil {
 		s.cfg.Logger.Warn("cannot record that a drive is in service; will retry when it is reopened", "drive", d.ID(), "error", err)
 	}
+}
+
+// recordRepair records a recovery if d is a live copy whose repair has discarded metadata. Even a single
+// replica that forgets its entries can lose acknowledged changes.
+func (s *storage) recordRepair(ctx context.Context, m *metaclient.Client, d *drive.Drive) error {
+	if !isLiveCopy(d) {
+		return nil
+	}
+	aside := d.Quarantined()
+	if len(aside) == 0 {
+		return nil
+	}
+	return cluster.RecordUnannouncedRollback(ctx, m, fmt.Sprint(d.ID(), aside, s.openedAt), time.Now())
 }
 
 // localDrivesIfComplete returns the local drives, or nil unless all of them are open and all nodes in
@@ -73,9 +122,16 @@ func (s *server) localDrivesIfComplete() (drives []id.Drive) {
 }
 
 // recordLiveCopy records a recovery if the cluster runs on copies of running drives. Even if their
-// metadata needed no repair, it can be older than their shards.
+// metadata needed no repair, it can be older than their shards. If only some drives are copies, it
+// records their repairs.
 func (s *server) recordLiveCopy(ctx context.Context) error {
-	if !s.core.storage.hasLiveCopy() || !s.reviver.IsLiveCopy(ctx) {
+	st := s.core.storage
+	for _, d := range st.listDrives() {
+		if err := st.recordRepair(ctx, s.core.meta, d); err != nil {
+			return err
+		}
+	}
+	if !st.hasLiveCopy() || !s.reviver.IsLiveCopy(ctx) {
 		return ctx.Err()
 	}
 	return cluster.RecordUnannouncedRollback(ctx, s.core.meta, s.startTime.String(), time.Now())

@@ -72,6 +72,7 @@ func (s *storage) tryOpenDrives(ctx context.Context, plan drivePlan, previous []
 		grace = 0 // a new cluster needs all of its drives
 	}
 	drives, results := make([]*drive.Drive, len(dirs)), make([]error, len(dirs))
+	start := time.Now()
 	slow := wait.ExceptStragglers(len(dirs), grace, func(i int) bool {
 		config := s.driveConfig(dirs[i])
 		config.Create, config.Mark = slices.Contains(plan.format, dirs[i]), rootKeyFingerprint(s.cfg.root)
@@ -88,9 +89,9 @@ func (s *storage) tryOpenDrives(ctx context.Context, plan drivePlan, previous []
 		default:
 			drives[i], results[i] = drive.Open(ctx, config)
 		}
-		// Live copies wait for each other, because the slowest one may have the newest metadata.
-		return results[i] == nil && (drives[i] == nil || !isLiveCopy(drives[i]))
+		return results[i] == nil
 	})
+	waitForSlowCopies(ctx, drives, slow, start)
 	errs := make([]error, len(dirs))
 	for i, path := range dirs {
 		if opened := slow[i]; opened != nil {

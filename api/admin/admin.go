@@ -164,7 +164,7 @@ func (c *Config) routes() []*route {
 	add(c.Operator != nil, slices.Concat(statusRoutes(), layoutRoutes(), schemeRoutes(), taskRoutes())...)
 	add(c.Revival != nil, revivalRoutes()...)
 	add(c.Recoveries != nil, AcknowledgeRecoveries.route, EraseKeptReplicas.route)
-	add(c.Backups != nil, StartBackup.route, BeginHold.route, ConfirmHold.route, CheckHold.route, EndHold.route)
+	add(c.Backups != nil, StartBackup.route, BeginHold.route, ConfirmHold.route, CheckHold.route, EndHold.route, RestoreHold.route)
 	add(c.Lost != nil, lostRoutes()...)
 	add(c.Activity != nil, GetActivity.route)
 	add(c.Diagnostics != nil, diagnosticsRoutes()...)

@@ -15,6 +15,7 @@ type Backups interface {
 	ConfirmHold(ctx context.Context, id string) (metabackup.Hold, error)
 	CheckHold(ctx context.Context, id string) (metabackup.Hold, error)
 	EndHold(ctx context.Context, id string)
+	RestoreHold(ctx context.Context, id string) (metabackup.Hold, error)
 }
 
 // NewHold is the request of BeginHold.
@@ -25,7 +26,7 @@ type NewHold struct {
 
 // HoldID identifies a hold.
 type HoldID struct {
-	ID string `query:"id"`
+	ID string `query:"id,required"`
 }
 
 // StartBackup starts a metadata backup. The status reports its progress.
@@ -43,13 +44,18 @@ var ConfirmHold = declare("POST backup/hold/confirm", policy.AdminHeal, func(ctx
 	return c.cfg.Backups.ConfirmHold(ctx, r.ID)
 })
 
-// CheckHold fails unless all drives have kept a hold until now. The default is the latest hold.
+// CheckHold fails unless all drives have kept a hold until now. The part of the ID before its last dot suffices.
 var CheckHold = declare("GET backup/hold", policy.AdminServerInfo, func(ctx context.Context, c *call, r HoldID) (metabackup.Hold, error) {
 	return c.cfg.Backups.CheckHold(ctx, r.ID)
 }, slow)
 
-// EndHold ends a hold without checking it. The default is the latest hold.
+// EndHold ends a hold without checking it. The part of the ID before its last dot suffices.
 var EndHold = declare("POST backup/hold/end", policy.AdminHeal, func(ctx context.Context, c *call, r HoldID) (None, error) {
 	c.cfg.Backups.EndHold(ctx, r.ID)
 	return None{}, nil
+})
+
+// RestoreHold returns the metadata to the start of an interrupted hold when the nodes restart. All drives are offline until then.
+var RestoreHold = declare("POST backup/hold/restore", policy.AdminReviveMetadata, func(ctx context.Context, c *call, r HoldID) (metabackup.Hold, error) {
+	return c.cfg.Backups.RestoreHold(ctx, r.ID)
 })

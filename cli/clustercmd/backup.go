@@ -20,6 +20,7 @@ import (
 	"holdfast/cli/display"
 	"holdfast/cli/session"
 	"holdfast/cluster/metabackup"
+	"holdfast/internal/plaintext"
 )
 
 // defaultHoldDuration is less than a day, so that a killed job does not block the next night's job.
@@ -33,7 +34,7 @@ all nodes during one hold, and do not exclude *.log files, which contain object 
 
 A hold ends early if it expires, a drive is nearly full or goes offline, or a node restarts.`,
 		"  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar /data",
-		newBackupRunCmd(cli), newBackupBeginCmd(cli), newBackupEndCmd(cli))
+		newBackupRunCmd(cli), newBackupBeginCmd(cli), newBackupEndCmd(cli), newBackupRestoreCmd(cli))
 }
 
 func expiresFlag(cmd *cobra.Command) *time.Duration {
@@ -72,7 +73,7 @@ Exit status: 0 if the program succeeded and all nodes kept the hold throughout; 
 		program.WaitDelay = programStopTimeout
 		cmd.SetOut(cmd.ErrOrStderr()) // the program may write an archive to standard output
 		return cli.WithSession(func(ctx context.Context, s *session.Session, _ []string) error {
-			holdID, err := beginHold(ctx, s, *expires)
+			holdID, err := beginHold(ctx, s, "run", *expires)
 			if err != nil {
 				return err
 			}
@@ -109,36 +110,56 @@ func runBackupProgram(program *exec.Cmd, allowed []int) error {
 
 func newBackupBeginCmd(cli *session.CLI) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "begin",
+		Use:   "begin JOB",
 		Short: "Start a hold, from a hook that runs before a backup",
-		Long: `Starts a hold, and returns when the data directories can be copied. Run "holdfast admin backup end"
-after the copy. Only one hold can exist at a time. With --json, the command prints only the hold.`,
-		Example: "  holdfast admin backup begin --expires 2h",
+		Long: `Starts a hold, and returns when the data directories can be copied. JOB is a name that no other backup
+job uses. Run "holdfast admin backup end JOB" after the copy. Only one hold can exist at a time. With
+--json, the command prints only the hold.`,
+		Example: "  holdfast admin backup begin nightly --expires 2h",
 	}
 	expires := expiresFlag(cmd)
-	return cli.Command(cmd, func(ctx context.Context, s *session.Session, _ []string) error {
-		_, err := beginHold(ctx, s, *expires)
+	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		_, err := beginHold(ctx, s, args[0], *expires)
 		return err
 	})
 }
 
 func newBackupEndCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
-		Use:   "end [ID]",
+		Use:   "end JOB",
 		Short: "End a hold, and check that it was kept",
-		Long: `Ends the hold with the ID that "holdfast admin backup begin" printed, or else the latest hold. Pass
-the ID if several jobs back up this cluster, because the latest hold may belong to another job.
+		Long: `Ends the hold of the job with this name. If runs of the job can overlap, pass the ID that
+"holdfast admin backup begin" printed instead.
 
-Exit status: 0 if all nodes kept the hold throughout; 1 otherwise.`,
-		Example: "  holdfast admin backup end",
+Exit status: 0 if all nodes kept the hold until now; 1 otherwise.`,
+		Example: "  holdfast admin backup end nightly",
 	}, func(ctx context.Context, s *session.Session, args []string) error {
-		return endHold(ctx, s, cmp.Or(args...))
+		return endHold(ctx, s, args[0])
+	})
+}
+
+func newBackupRestoreCmd(cli *session.CLI) *cobra.Command {
+	return cli.Command(&cobra.Command{
+		Use:   "restore ID",
+		Short: "Return restored snapshots or copies to the start of their hold",
+		Long: `Use this command if objects are unreadable after you restored disk snapshots or copies from a hold.
+"holdfast admin status" then shows the ID.
+
+ALL CHANGES SINCE THE START OF THE HOLD ARE UNDONE. The drives go offline until you restart all
+nodes. Their newer metadata is kept in ".damaged" directories.`,
+		Example: "  holdfast admin backup restore 20261224-020000",
+	}, func(ctx context.Context, s *session.Session, args []string) error {
+		h, err := admin.RestoreHold.Call(ctx, s.Client, admin.HoldID{ID: args[0]})
+		if err != nil {
+			return err
+		}
+		return s.PrintResult(h, "All drives are offline. Restart all nodes to resume from the state of %s.", display.Timestamp(h.Backup))
 	})
 }
 
 // beginHold starts a hold, waits until the drives can be copied, and returns the hold's ID.
-func beginHold(ctx context.Context, s *session.Session, expires time.Duration) (string, error) {
-	holdID := strings.ToLower(rand.Text()[:12])
+func beginHold(ctx context.Context, s *session.Session, job string, expires time.Duration) (string, error) {
+	holdID := job + "." + strings.ToLower(rand.Text()[:12])
 	h, err := admin.BeginHold.Call(ctx, s.Client, admin.NewHold{ID: holdID, Expires: expires})
 	if err == nil {
 		err = waitForMetadataBackup(ctx, s, h.Backup, false)
@@ -156,7 +177,9 @@ func beginHold(ctx context.Context, s *session.Session, expires time.Duration) (
 // endHold ends a hold, and returns an error unless it was kept until then.
 func endHold(ctx context.Context, s *session.Session, holdID string) error {
 	h, err := admin.CheckHold.Call(ctx, s.Client, admin.HoldID{ID: holdID})
-	if err != nil {
+	if session.HasCode(err, "AlreadyExists") { // the code for kind.Conflict
+		return fmt.Errorf("there is nothing to end: %w", err)
+	} else if err != nil {
 		err = fmt.Errorf("the backup may be incomplete, and must be repeated: %w", err)
 	}
 	if err := errors.Join(err, releaseHold(ctx, s, cmp.Or(h.ID, holdID))); err != nil {
@@ -169,11 +192,24 @@ func endHold(ctx context.Context, s *session.Session, holdID string) error {
 // releaseHold ends a hold, even if the command has been interrupted.
 func releaseHold(ctx context.Context, s *session.Session, holdID string) error {
 	if _, err := admin.EndHold.Call(context.WithoutCancel(ctx), s.Client, admin.HoldID{ID: holdID}); err != nil {
-		return fmt.Errorf(`cannot end the hold; if the status still shows it, run "holdfast admin backup end": %w`, err)
+		return fmt.Errorf(`cannot end the hold; if the status still shows it, run "holdfast admin backup end %s": %w`, plaintext.ShellWord(holdID, "ID"), err)
 	}
 	return nil
 }
 
-func formatHold(h *metabackup.Hold) string {
-	return fmt.Sprintf("backup %s has paused deletions and moves since %s; expires %s", h.ID, display.Timestamp(h.Started), display.Timestamp(h.Expires))
+// formatHold describes a hold. hasLosses reports whether any objects are unreadable.
+func formatHold(h *metabackup.Hold, hasLosses bool) string {
+	switch {
+	case h.Interrupted && hasLosses:
+		return fmt.Sprintf("objects are unreadable, and the drives are from a backup hold. To undo all changes since %s, run `holdfast admin backup restore %s`. "+
+			"To keep them, run `holdfast admin backup end %s`. Deletions and moves are paused until %s",
+			display.Timestamp(h.Backup), plaintext.ShellWord(h.ID, "ID"), plaintext.ShellWord(h.ID, "ID"), display.Timestamp(h.Expires))
+	case h.Interrupted:
+		return fmt.Sprintf("backup %s of %s was interrupted or restored; deletions and moves are paused until redundancy is full", h.ID, display.Timestamp(h.Backup))
+	}
+	state := "writing its metadata backup"
+	if h.Ready {
+		state = "a copy restores the state of " + display.Timestamp(h.Backup)
+	}
+	return fmt.Sprintf("backup %s has paused deletions and moves since %s; %s; expires %s", h.ID, display.Timestamp(h.Started), state, display.Timestamp(h.Expires))
 }

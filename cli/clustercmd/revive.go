@@ -194,7 +194,9 @@ func printLostGroups(w *display.Screen, report *revive.LossReport) {
 		t.AddRow(strconv.FormatUint(uint64(g.Number), 10), fmt.Sprintf("%d of %d", g.Left, g.Replicas), can)
 	}
 	t.Print(w)
-	printSourceProblems(w, report)
+	if printSourceProblems(w, report); report.Cause != "" {
+		fmt.Fprintf(w, "\nCause: %s.\n", report.Cause)
+	}
 	if rollbacks > 0 {
 		fmt.Fprint(w, `
 A rollback loses all changes made after the copy was written, EVEN IF THEY WERE ACKNOWLEDGED. Deleted

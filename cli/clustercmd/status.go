@@ -151,7 +151,7 @@ func printHealthSummary(w *display.Screen, s *operations.Status) {
 	if s.Backup != nil {
 		w.PrintField("Backup", formatBackupSummary(s.Backup))
 		if s.Backup.Hold != nil {
-			w.PrintField("Hold", formatHold(s.Backup.Hold))
+			w.PrintField("Hold", formatHold(s.Backup.Hold, s.Repair.LostData > 0))
 		}
 	}
 	w.PrintField("Leaders", formatLeaders(s.Groups))

@@ -1,11 +1,11 @@
 package metabackup
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"holdfast/cluster"
@@ -30,6 +30,12 @@ type Hold struct {
 	Ready bool `json:"ready"`
 	// Ended is the reason why the hold has ended, or "" while it is in effect.
 	Ended string `json:"ended,omitempty"`
+	// Kept is set if the hold was in effect on all drives until EndHold ended it.
+	Kept bool `json:"kept,omitempty"`
+	// Interrupted is set if the node has started with drives that crashed, or were copied, during the
+	// hold. Restored is set if all of these drives have returned to the start of the hold.
+	Interrupted bool `json:"interrupted,omitempty"`
+	Restored    bool `json:"restored,omitempty"`
 	// Drives lists the directories to copy, as NODE:PATH. The status omits it.
 	Drives []string `json:"drives,omitempty"`
 }
@@ -44,18 +50,22 @@ type holdCall struct {
 	Backup   time.Time     `json:"backup,omitzero"`
 	Ready    bool          `json:"ready,omitempty"`
 	End      string        `json:"end,omitempty"` // ends the hold with this reason
+	Kept     bool          `json:"kept,omitempty"`
+	Restore  bool          `json:"restore,omitempty"`
 }
 
 // BeginHold starts a hold on all storage nodes, and then a metadata backup. The caller chooses the ID,
 // so that it can retry. It must wait for the backup and call ConfirmHold, or call EndHold after any error.
 func (j *Job) BeginHold(ctx context.Context, holdID string, d time.Duration) (Hold, error) {
-	if !regexp.MustCompile(`^[\w-]{1,64}$`).MatchString(holdID) {
-		return Hold{}, kind.New(kind.InvalidArgument, "the ID of a hold must be 1 to 64 letters, digits or hyphens")
+	if !regexp.MustCompile(`^[\w.-]{1,128}$`).MatchString(holdID) {
+		return Hold{}, kind.New(kind.InvalidArgument, "the ID of a hold must be 1 to 128 letters, digits, dots or hyphens, got %q", holdID)
 	}
 	if d < time.Second || d > maxHoldDuration {
 		return Hold{}, kind.New(kind.InvalidArgument, "a hold must expire after 1 second to 7 days, got %s", d)
 	}
-	if other := j.callHolds(ctx, holdCall{}).latest(); other.IsActive() && other.ID != holdID {
+	if other := j.callHolds(ctx, holdCall{}).latest(); other.IsActive() && other.Interrupted {
+		return Hold{}, kind.New(kind.Conflict, `an earlier backup was interrupted, and its check has not finished; see "holdfast admin status"`)
+	} else if other.IsActive() && other.ID != holdID {
 		return Hold{}, kind.New(kind.Conflict, `another backup has been running since %s; wait for it, or abandon it with "holdfast admin backup end %s"`,
 			other.Started.Format(time.RFC3339), plaintext.ShellWord(other.ID, "ID"))
 	}
@@ -76,33 +86,61 @@ func (j *Job) ConfirmHold(ctx context.Context, holdID string) (Hold, error) {
 	if err != nil {
 		return Hold{}, err
 	}
-	inv := j.collect(ctx)
-	for group := range j.cfg.Groups.Groups() + 1 {
-		if h.Backup.IsZero() || inv.newest(group).Time.Before(h.Backup) {
-			return Hold{}, kind.New(kind.InvalidArgument, "group %d has no new metadata backup on the reachable drives", group)
-		}
+	if err := j.checkBackups(ctx, h.Backup); err != nil {
+		return Hold{}, err
 	}
 	return j.callHolds(ctx, holdCall{ID: holdID, Backup: h.Backup, Ready: true}).verify(holdID)
 }
 
-// CheckHold returns an error unless a hold is ready, and all drives have kept it without interruption.
-// An empty ID selects the latest hold.
-func (j *Job) CheckHold(ctx context.Context, holdID string) (Hold, error) {
-	all := j.callHolds(ctx, holdCall{})
-	h, err := all.verify(cmp.Or(holdID, all.latest().ID))
-	if err == nil && !h.Ready {
-		err = kind.New(kind.InvalidArgument, "the metadata backup at the start of the hold did not finish")
+// checkBackups returns an error unless every group has a backup that is not older than since.
+func (j *Job) checkBackups(ctx context.Context, since time.Time) error {
+	inv := j.collect(ctx)
+	for group := range j.cfg.Groups.Groups() + 1 {
+		if since.IsZero() || inv.newest(group).Time.Before(since) {
+			return kind.New(kind.InvalidArgument, "group %d has no new metadata backup on the reachable drives", group)
+		}
 	}
-	return h, err
+	return nil
 }
 
-// EndHold ends a hold. An empty ID selects the latest hold. A node that does not respond ends the hold
+// CheckHold returns an error unless a hold is ready, and all drives have kept it without interruption.
+// name is the hold's ID, or the part before its last dot. The error has kind.Conflict if the hold was
+// kept, but has already been ended.
+func (j *Job) CheckHold(ctx context.Context, name string) (Hold, error) {
+	return j.callHolds(ctx, holdCall{}).check(name)
+}
+
+// EndHold ends a hold, which name selects as for CheckHold. A node that does not respond ends the hold
 // when it next reaches another node.
-func (j *Job) EndHold(ctx context.Context, holdID string) {
-	if holdID == "" {
-		holdID = j.callHolds(ctx, holdCall{}).latest().ID
+func (j *Job) EndHold(ctx context.Context, name string) {
+	all := j.callHolds(ctx, holdCall{})
+	_, err := all.check(name)
+	j.callHolds(ctx, holdCall{ID: all.resolve(name), Kept: err == nil, End: "the hold was ended at " + j.cfg.Now().UTC().Format(time.RFC3339)})
+}
+
+// RestoreHold makes all drives return to the start of an interrupted hold. They go offline, and set their
+// metadata aside when their nodes restart.
+func (j *Job) RestoreHold(ctx context.Context, holdID string) (Hold, error) {
+	h, err := j.callHolds(ctx, holdCall{}).verify(holdID)
+	if err != nil {
+		return Hold{}, err
 	}
-	j.callHolds(ctx, holdCall{ID: holdID, End: "the hold has already been ended"})
+	if !h.Interrupted {
+		return Hold{}, kind.New(kind.InvalidArgument, "hold %s was not interrupted; to return to its start, restore its copy", holdID)
+	}
+	view := j.cfg.View()
+	for d := range neededDriveIDs(view) {
+		if found, _ := locate(view, d); found == nil || !found.Alive {
+			return Hold{}, kind.Wrap(kind.InvalidArgument, errOffline, "drive %s", d)
+		}
+	}
+	if err := j.checkBackups(ctx, h.Backup); err != nil {
+		return Hold{}, err
+	}
+	if h, err = j.callHolds(ctx, holdCall{ID: holdID, Restore: true}).verify(holdID); err != nil {
+		return Hold{}, fmt.Errorf("some drives may have gone offline; restart all nodes, and repeat the command: %w", err)
+	}
+	return h, nil
 }
 
 // nodeHold is a node's response to a holdCall.
@@ -167,6 +205,32 @@ func (all nodeHolds) latest() (latest Hold) {
 	return latest
 }
 
+// resolve returns the ID of the hold that a name selects; see CheckHold.
+func (all nodeHolds) resolve(name string) string {
+	latest := all.latest().ID
+	if dot := strings.LastIndexByte(latest, '.'); dot > 0 && latest[:dot] == name {
+		return latest
+	}
+	return name
+}
+
+// check implements CheckHold.
+func (all nodeHolds) check(name string) (Hold, error) {
+	holdID := all.resolve(name)
+	for _, h := range all {
+		if h.ID == holdID && h.Kept {
+			return Hold{}, kind.New(kind.Conflict, "%s, and had been kept until then; a copy that finished earlier is complete", h.Ended)
+		}
+	}
+	h, err := all.verify(holdID)
+	if err == nil && h.Interrupted {
+		err = kind.New(kind.InvalidArgument, "the nodes restarted during the hold")
+	} else if err == nil && !h.Ready {
+		err = kind.New(kind.InvalidArgument, "the metadata backup at the start of the hold did not finish")
+	}
+	return h, err
+}
+
 // interruption returns the reason why a node that responded does not keep a hold, or "".
 func (all nodeHolds) interruption(holdID string) (reason string) {
 	for _, h := range all {
@@ -181,7 +245,7 @@ func (all nodeHolds) interruption(holdID string) (reason string) {
 
 // verify combines the responses, and returns an error unless every node keeps the hold.
 func (all nodeHolds) verify(holdID string) (Hold, error) {
-	if holdID == "" || len(all) == 0 {
+	if all.latest().ID == "" && !slices.ContainsFunc(all, func(h nodeHold) bool { return h.err != nil }) {
 		return Hold{}, kind.New(kind.InvalidArgument, "there is no hold: none was started, or the nodes have restarted")
 	}
 	if reason := all.interruption(holdID); reason != "" {

@@ -16,6 +16,9 @@ type testHold struct{ held, marked atomic.Bool }
 func (h *testHold) Hold(context.Context) error { h.held.Store(true); return nil }
 func (h *testHold) Release()                   { h.held.Store(false) }
 
+func (*testHold) InterruptedHold() (time.Time, bool, bool) { return time.Time{}, false, false }
+func (*testHold) RestoreHold() error                       { return nil }
+
 func (h *testHold) MarkHeld(since time.Time) error {
 	h.marked.Store(!since.IsZero())
 	return nil
@@ -45,7 +48,7 @@ func (c *testCluster) beginHold() {
 	c.wantError("no new metadata backup")(j.ConfirmHold(ctx, "a"))
 	c.after(0)
 	c.wantError("")(j.ConfirmHold(ctx, "a"))
-	c.wantError("")(j.CheckHold(ctx, ""))
+	c.wantError("")(j.CheckHold(ctx, "a"))
 }
 
 func TestInterruptedHoldFailsAndEndsEverywhere(t *testing.T) {
@@ -54,7 +57,7 @@ func TestInterruptedHoldFailsAndEndsEverywhere(t *testing.T) {
 		"not held":  func(c *testCluster) { c.holds[8].Release() },
 		"offline":   func(c *testCluster) { c.view.Drives[8].Alive = false },
 		"restarted": func(c *testCluster) { c.jobs[2], _ = New(c.jobs[2].cfg) },
-		"ended":     func(c *testCluster) { c.jobs[2].EndHold(c.Context(), "") },
+		"ended":     func(c *testCluster) { c.jobs[2].EndHold(c.Context(), "a") },
 	} {
 		withCluster(t, func(c *testCluster) {
 			c.beginHold()

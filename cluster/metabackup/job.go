@@ -47,6 +47,8 @@ type Drive interface {
 	Hold(ctx context.Context) error
 	CheckHold() error
 	MarkHeld(since time.Time) error
+	InterruptedHold() (since time.Time, restored, isHeld bool)
+	RestoreHold() error
 	Release()
 }
 
@@ -62,6 +64,8 @@ type Config struct {
 	Dial func(address string) grpc.ClientConnInterface
 	// OnHold, if set, is called when a hold starts or ends on this node.
 	OnHold func(held bool)
+	// IsIntact reports whether the cluster has verified that no shard is missing. Only WatchHolds calls it.
+	IsIntact func(context.Context) bool
 	// Off stops this node from writing, storing and deleting backups. It still reports its files.
 	Off    bool
 	Now    func() time.Time
@@ -111,6 +115,7 @@ func (j *Job) Job() jobs.Job {
 }
 
 func (j *Job) step(ctx context.Context) error {
+	_, _ = j.changeHold(ctx, &holdCall{}) // releases the drives that were opened after their hold ended
 	j.scanDrives(ctx)
 	j.startVerifying(ctx)
 	if j.cfg.Off {

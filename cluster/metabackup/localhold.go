@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -16,8 +18,12 @@ import (
 	"holdfast/internal/wait"
 )
 
-// holdPollInterval is how often a node checks that all nodes still keep its hold.
-const holdPollInterval = 2 * time.Second
+const (
+	// holdPollInterval is how often a node checks that all nodes still keep its hold.
+	holdPollInterval = 2 * time.Second
+	// intactPollInterval is the additional delay after a call of Config.IsIntact, which queries all nodes.
+	intactPollInterval = 5 * time.Second
+)
 
 var (
 	errHeld    = errors.New(`"holdfast admin backup" is running; try again when it has ended`)
@@ -48,6 +54,11 @@ func (j *Job) changeHold(ctx context.Context, c *holdCall) (*Report, error) {
 		return nil, ctx.Err()
 	}
 	h := *cmp.Or(j.hold.Load(), &Hold{})
+	if h.ID == "" {
+		h = j.resumeHold()
+	} else if !h.IsActive() {
+		j.releaseDrives()
+	}
 	var err error
 	if c.Duration > 0 && c.ID != h.ID && !h.IsActive() {
 		now := j.cfg.Now()
@@ -63,16 +74,21 @@ func (j *Job) changeHold(ctx context.Context, c *holdCall) (*Report, error) {
 	if c.ID == h.ID && c.Ready && !h.Ready {
 		_, err = j.forNeededDrives(func(d Drive) error { return markDrive(d, c.Backup) })
 	}
-	names, checkErr := j.forNeededDrives(Drive.CheckHold)
+	names, checkErr := j.checkDrives(&h)
+	if c.Restore && c.ID == h.ID && h.Interrupted && checkErr == nil {
+		if _, err := j.forNeededDrives(Drive.RestoreHold); err != nil {
+			return nil, err
+		}
+	}
 	switch err = cmp.Or(err, checkErr); {
 	case err != nil:
 		h.Ended = err.Error()
-	case !maps.Equal(j.local.needed, neededDriveIDs(j.cfg.View())):
+	case !h.Interrupted && !maps.Equal(j.local.needed, neededDriveIDs(j.cfg.View())):
 		h.Ended = "the cluster's drives have changed"
 	case !j.cfg.Now().Before(j.local.deadline):
 		h.Ended = fmt.Sprintf("the hold expired after %s; allow more time with --expires", h.Expires.Sub(h.Started))
 	case c.ID == h.ID:
-		h.Ended, h.Ready, h.Backup = c.End, h.Ready || c.Ready, later(h.Backup, c.Backup)
+		h.Ended, h.Kept, h.Ready, h.Backup = c.End, c.Kept, h.Ready || c.Ready, later(h.Backup, c.Backup)
 	}
 	if j.hold.Store(new(h)); !h.IsActive() {
 		j.releaseDrives()
@@ -93,9 +109,59 @@ func (j *Job) holdDrives(ctx context.Context) error {
 	return err
 }
 
+// resumeHold returns the interrupted hold of the local drives, if any. The hold continues, because the
+// drives may be snapshots of different moments, which are complete only as of its metadata backup.
+func (j *Job) resumeHold() Hold {
+	h := Hold{Ready: true, Interrupted: true, Restored: true}
+	for _, d := range j.interruptedDrives() {
+		since, restored, _ := d.InterruptedHold()
+		h.Backup, h.Restored = later(h.Backup, since), h.Restored && restored
+	}
+	if h.Backup.IsZero() {
+		return Hold{}
+	}
+	j.local.deadline = j.cfg.Now().Add(maxHoldDuration)
+	h.ID, h.Started, h.Expires = h.Backup.UTC().Format("20060102-150405"), h.Backup, j.local.deadline.UTC()
+	j.cfg.Logger.Warn("the drives are from the time of a backup hold; pausing deletions and moves until their shards are verified", "hold", h.ID)
+	j.cfg.OnHold(true)
+	wait.Signal(j.local.started)
+	return h
+}
+
+// interruptedDrives returns the local drives that have an interrupted hold.
+func (j *Job) interruptedDrives() (found []Drive) {
+	for _, v := range j.cfg.View().Drives {
+		if d, ok := j.cfg.Drive(v.ID); ok {
+			if since, _, _ := d.InterruptedHold(); !since.IsZero() {
+				found = append(found, d)
+			}
+		}
+	}
+	return found
+}
+
+// checkDrives returns the names of this node's needed drives, and an error if one of them has not kept h.
+// An interrupted hold tolerates offline drives, because they delete nothing.
+func (j *Job) checkDrives(h *Hold) ([]string, error) {
+	if !h.Interrupted {
+		return j.forNeededDrives(Drive.CheckHold)
+	}
+	var released atomic.Bool
+	names, _ := j.forNeededDrives(func(d Drive) error {
+		if since, _, isHeld := d.InterruptedHold(); !isHeld || !since.Equal(h.Backup) {
+			released.Store(true)
+		}
+		return nil
+	})
+	if released.Load() {
+		return names, errors.New("a drive is nearly full, or was not part of the hold")
+	}
+	return names, nil
+}
+
 func (j *Job) releaseDrives() {
 	var calls sync.WaitGroup
-	for _, d := range j.local.drives {
+	for _, d := range append(j.local.drives, j.interruptedDrives()...) {
 		calls.Go(func() {
 			if err := markDrive(d, time.Time{}); err != nil {
 				j.cfg.Logger.Warn("cannot record the end of a hold on a drive", "error", err)
@@ -151,6 +217,7 @@ func (j *Job) forNeededDrives(use func(Drive) error) (names []string, err error)
 // WatchHolds ends this node's holds when they expire or another node has ended them. It returns when
 // ctx is done.
 func (j *Job) WatchHolds(ctx context.Context) {
+	_, _ = j.changeHold(ctx, &holdCall{}) // resumes an interrupted hold
 	for {
 		select {
 		case <-j.local.started:
@@ -161,9 +228,24 @@ func (j *Job) WatchHolds(ctx context.Context) {
 			h := j.hold.Load()
 			c := holdCall{ID: h.ID}
 			if h.Ready || j.cfg.Now().Sub(h.Started) > driveTimeout { // all nodes have had time to start the hold
-				c.End = j.callHolds(ctx, c).interruption(h.ID)
+				all := j.callHolds(ctx, c)
+				if c.End = all.interruption(h.ID); c.End == "" && h.Interrupted {
+					c.End = j.verifyInterrupted(ctx, all)
+				}
 			}
 			_, _ = j.changeHold(ctx, &c) // fails only if ctx is done
 		}
 	}
+}
+
+// verifyInterrupted returns the reason why an interrupted hold is no longer needed, or "".
+func (j *Job) verifyInterrupted(ctx context.Context, all nodeHolds) string {
+	switch {
+	case !slices.ContainsFunc(all, func(h nodeHold) bool { return !h.Restored }):
+		return "the metadata has returned to the start of the hold"
+	case j.cfg.IsIntact(ctx):
+		return "the nodes restarted during the hold, and no shard is missing"
+	}
+	_ = wait.Sleep(ctx, intactPollInterval) // the caller checks the context
+	return ""
 }

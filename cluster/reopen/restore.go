@@ -110,7 +110,9 @@ func (o *Opener) findDamage(ctx context.Context, t *recoveryTask, d *drive.Drive
 // retry after that delay, and err gives the reason. Other drives can be repaired during the delay.
 func (o *Opener) tryReopen(ctx context.Context, t *recoveryTask, old *drive.Drive) (retryAfter time.Duration, err error) {
 	poll := readinessPollInterval/2 + rand.N(readinessPollInterval)
-	if old.Failed() != nil {
+	if errors.Is(old.Failed(), drive.ErrRestorePending) {
+		return 0, old.Failed()
+	} else if old.Failed() != nil {
 		if err := checkUsable(ctx, old); err != nil {
 			return poll, err
 		}

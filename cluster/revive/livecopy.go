@@ -71,16 +71,25 @@ func (l *LossReport) copyObstacle(allPresent bool) string {
 		return "some drives have not been searched for metadata yet"
 	case !l.liveCopy:
 		return "some drives are damaged or are not part of the copy"
-	case slices.ContainsFunc(l.Lost, func(g LostGroup) bool { return g.Restore == nil && g.From.IsZero() }):
-		return "a metadata group has no consistent database and no metadata backup in the copy; check that the backup job includes the directory backup/"
+	case l.Cause != "":
+		return l.Cause
 	case len(l.holds) > 1:
 		return "the drives were copied during different backup holds"
 	case len(l.holds) == 1 && slices.ContainsFunc(l.Lost, func(g LostGroup) bool {
-		return g.Restore == nil || g.Restore.Source.Kind != replica.Backup || g.Restore.Source.Time.Before(l.holds[0])
+		// A drive keeps its Raft log only if that reaches the hold, so only a rollback can end before it.
+		return g.isRollback() && (g.Restore.Source.Kind != replica.Backup || g.Restore.Source.Time.Before(l.holds[0]))
 	}):
 		return "a metadata backup from the backup hold is missing or damaged, so objects can be missing"
 	}
 	return ""
+}
+
+// explainMissingSources sets l.Cause if a group cannot be recovered from a live copy.
+func (l *LossReport) explainMissingSources() {
+	if l.liveCopy && len(l.online) > 0 && len(l.Unsearched) == 0 && slices.ContainsFunc(l.Lost, func(g LostGroup) bool { return g.Restore == nil && g.From.IsZero() }) {
+		l.Cause = "the drives were copied from a running server, and a metadata group has no consistent database and no metadata backup in the copy; " +
+			"check that the backup job includes the directory backup/ of every drive"
+	}
 }
 
 // listHolds returns the value for LossReport.holds.

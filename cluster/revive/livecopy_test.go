@@ -55,6 +55,9 @@ func TestOnlyCompleteLiveCopyResumesWithoutConfirmation(t *testing.T) {
 			New(Config{
 				Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.NewTextHandler(&log, nil)),
 			}).ResumeLiveCopy(ctx, func() []id.Drive { return f.local })
+			if c.name == "no source" && !strings.Contains(log.String(), "backup/") {
+				t.Errorf("the log does not name the cause: %s", &log)
+			}
 			if strings.Contains(log.String(), "holdfast admin revive") {
 				f.tried = append(f.tried, "hint")
 			}

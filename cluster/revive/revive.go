@@ -83,6 +83,8 @@ type LossReport struct {
 	// drives whose stored copies are not known yet.
 	Unusable   []replica.Source `json:"unusable_sources,omitempty"`
 	Unsearched []id.Drive       `json:"unsearched_drives,omitempty"`
+	// Cause explains why some groups cannot be recovered, if that is known.
+	Cause string `json:"cause,omitempty"`
 	// Restoring is set while this node is carrying out a confirmed restore. RestoreError is the
 	// reason why its last restore left groups without a leader.
 	Restoring    bool   `json:"restoring,omitempty"`

@@ -69,6 +69,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 		r.addMissingDrives(report, g.Gone)
 	}
 	report.Code = confirmationCode(report)
+	report.explainMissingSources()
 	// The intact parts of a damaged drive may hold the changes that the plan would discard.
 	if len(report.Damaged) > 0 && slices.ContainsFunc(report.Lost, discardsChanges) {
 		report.Code = ""

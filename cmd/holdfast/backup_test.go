@@ -25,23 +25,27 @@ func TestBackupSucceedsOnlyIfProgramAndHoldDo(t *testing.T) {
 		}
 		return out
 	}
-	want(1, "there is no hold", "backup", "end")
+	want(1, "there is no hold", "backup", "end", "nightly")
 	want(1, "cannot run", "backup", "run", "--", "./missing")
-	want(1, "7 days", "backup", "begin", "--expires", "8d")
+	want(1, "7 days", "backup", "begin", "nightly", "--expires", "8d")
 	want(1, "exit status 2", "backup", "run", "--allow-exit", "1", "--", "sh", "-c", "exit 2")
 	if out := want(0, "was kept", "backup", "run", "--allow-exit", "1", "sh", "-c", "echo archive; exit 1"); out != "archive\n" {
 		t.Errorf("standard output = %q", out)
 	}
 	want(1, "expired", "backup", "run", "--expires", "1s", "sleep", "1")
-	want(0, server.Config.Data[0], "backup", "begin")
+	want(0, server.Config.Data[0], "backup", "begin", "nightly")
 	want(1, "another backup", "backup", "run", "true")
-	want(0, "paused deletions", "status")
-	want(0, "was kept", "backup", "end")
-	want(1, "already been ended", "backup", "end")
-	want(0, "Hold", "backup", "begin")
+	want(0, "restores the state of", "status")
+	want(1, "has no hold weekly", "backup", "end", "weekly")
+	if status, _, _ := runAdmin(t, "backup", "end"); status == 0 {
+		t.Error("a hold was confirmed without its name")
+	}
+	want(0, "was kept", "backup", "end", "nightly")
+	want(1, "nothing to end", "backup", "end", "nightly")
+	want(0, "Hold", "backup", "begin", "nightly")
 	if err := running.Stop(); err != nil {
 		t.Fatal(err)
 	}
 	server.Start(t)
-	want(1, "restarted", "backup", "end")
+	want(1, "restarted", "backup", "end", "nightly")
 }

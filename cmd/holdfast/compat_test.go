@@ -178,6 +178,7 @@ POST metadata/backup
 POST backup/hold/begin?id=a&expires=1h
 !POST backup/hold/confirm?id=b
 !GET backup/hold?id=a
+!POST backup/hold/restore?id=a
 POST backup/hold/end?id=a
 POST metadata/acknowledge?code=none
 POST metadata/erase?drive={drive}&code=none
@@ -269,8 +270,9 @@ audit search --bucket history --operation PutObject
 lost
 revive
 metadata backup
-backup begin
-backup end
+backup begin nightly
+backup end nightly
+!backup restore nightly
 jobs
 !ldap check ann
 drive list

@@ -82,7 +82,11 @@ func (d *Drive) close() error {
 	}
 	errs := d.closeComponents()
 	if errors.Join(errs...) == nil && d.Failed() == nil {
-		stopped := d.updateOrigin(func(o *origin) { o.Running, o.HeldSince = false, time.Time{} })
+		stopped := d.updateOrigin(func(o *origin) {
+			if o.Running = false; !d.interrupted.Load() {
+				o.HeldSince = time.Time{}
+			}
+		})
 		errs = append(errs, stopped, d.writeFile(cleanName, d.buildShutdownMarker().encode()))
 	}
 	return errors.Join(append(errs, d.lock.Close())...)

@@ -55,7 +55,7 @@ func (c *segmentCopier) copyIfLive(pos log.Pos, recordKind uint8, payload []byte
 }
 
 func (c *segmentCopier) copyDeletions(deletions []index.Deletion) error {
-	deletions = slices.DeleteFunc(deletions, func(d index.Deletion) bool { return !c.needsDeletion(d) })
+	deletions = slices.DeleteFunc(deletions, func(d index.Deletion) bool { return !c.needsDeletion(d) || c.d.isIgnored(d) })
 	if len(deletions) == 0 {
 		return nil
 	}

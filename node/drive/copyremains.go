@@ -26,7 +26,7 @@ func (d *Drive) repairCopiedDatabase(ctx context.Context) error {
 	return d.moveFilesAside(badgerName, unlisted)
 }
 
-// repairCopiedRaftLog calls log.RepairCopy, and keeps a duplicate of the log if there is enough space.
+// repairCopiedRaftLog keeps a duplicate of the log, and then calls log.RepairCopy.
 func (d *Drive) repairCopiedRaftLog() error {
 	aside, err := d.unusedAsidePath(raftName)
 	if err != nil {
@@ -36,7 +36,7 @@ func (d *Drive) repairCopiedRaftLog() error {
 		err = os.CopyFS(aside, os.DirFS(d.path(raftName)))
 	}
 	if err != nil {
-		d.log.Warn("cannot keep a duplicate of the copied raft log", "error", errors.Join(err, os.RemoveAll(aside)))
+		return errors.Join(err, os.RemoveAll(aside))
 	}
 	if err = log.RepairCopy(d.raftConfig()); err != nil {
 		_ = os.RemoveAll(aside) // the log itself is set aside, or the repair is repeated

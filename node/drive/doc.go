@@ -19,8 +19,10 @@
 //	origin.json  JSON, replaced at each start and shutdown: the inode number, birth time and change
 //	             time of this file itself ("file") and of the lock file ("lock"), which differ in a
 //	             copy; "running"; the start of a backup hold ("held_since"); the end of each log
-//	             ("logs"); and, until a copy of a running drive is in service, "copied" and
-//	             "copy_held_since". The file is optional.
+//	             ("logs"); until a copy of a running drive is in service, "copied" and
+//	             "copy_held_since"; whether the drive must return or has returned to the start of the
+//	             hold ("restore", "restored"); and the part of a copied shard log whose deletions do
+//	             not apply ("ignore_from", "ignore_to"). The file is optional.
 //	shards/      the shard log: small shards, and one record per large shard
 //	blobs/       one file per large shard
 //	raft/        the Raft log of the group replicas on this drive

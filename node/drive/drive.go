@@ -226,7 +226,8 @@ type Drive struct {
 
 	onCommit atomic.Pointer[func(context.Context, id.Data) error] // see ObserveCommits
 
-	hold atomic.Pointer[error] // nil without a hold; otherwise the result of CheckHold
+	hold        atomic.Pointer[error] // nil without a hold; otherwise the result of checkHold
+	interrupted atomic.Bool           // see InterruptedHold
 
 	damageReports logLimiter // limits the rate of onCorruption
 }

@@ -14,6 +14,10 @@ import (
 
 var errNotHeld = errors.New("the drive was added or reopened after the hold started")
 
+// ErrRestorePending is the failure of a drive after RestoreHold. The drive must stay offline until its
+// node restarts, because running replicas would otherwise send it their newer metadata.
+var ErrRestorePending = errors.New("the drive is returning to the start of a backup hold; restart all nodes")
+
 // Hold stops the deletion of shards and the collection of the shard log, so that another program can
 // copy the drive's files in any order without missing a shard. The hold lasts until Release is called,
 // the drive is closed, or free space is low. Call Release even if Hold fails.
@@ -63,6 +67,13 @@ func (d *Drive) touchChangedSegments() error {
 // CheckHold returns nil if the drive has been held without interruption since Hold. If free space is
 // low, it ends the hold.
 func (d *Drive) CheckHold() error {
+	if d.interrupted.Load() {
+		return errNotHeld
+	}
+	return d.checkHold()
+}
+
+func (d *Drive) checkHold() error {
 	state := d.hold.Load()
 	if state == nil {
 		return errNotHeld
@@ -79,10 +90,31 @@ func (d *Drive) CheckHold() error {
 	return nil
 }
 
-func (d *Drive) isHeld() bool { return d.CheckHold() == nil }
+func (d *Drive) isHeld() bool { return d.checkHold() == nil }
+
+// InterruptedHold returns the time passed to MarkHeld if Open found that mark, and Release has not been
+// called since. The drive has then crashed during the hold, or is a snapshot or a copy, and stays held
+// while it has enough free space. restored reports whether it lacks all newer metadata.
+func (d *Drive) InterruptedHold() (since time.Time, restored, isHeld bool) {
+	if o := d.origin.Load(); d.interrupted.Load() {
+		return o.HeldSince, o.Restored, d.isHeld()
+	}
+	return time.Time{}, false, false
+}
+
+// RestoreHold takes a drive with an interrupted hold offline, and makes the next Open set its metadata
+// aside, so that the groups resume from the backups of the hold.
+func (d *Drive) RestoreHold() error {
+	err := d.changeOrigin(func(o *origin) { o.Restore = true })
+	if err == nil {
+		d.Fail(ErrRestorePending)
+	}
+	return err
+}
 
 // Release ends the hold, if there is one.
 func (d *Drive) Release() {
 	d.hold.Store(nil)
+	d.interrupted.Store(false)
 	d.gc.wake()
 }

@@ -1,10 +1,12 @@
 package drive
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"path/filepath"
 	"time"
 
@@ -36,22 +38,27 @@ func (d *Drive) openContents(ctx context.Context) error {
 		}
 		d.log.Error("the drive has no log files: " + missingLogsCause)
 	}
+	if !was.HeldSince.IsZero() {
+		d.hold.Store(new(error))
+		d.interrupted.Store(true)
+	}
 	hasMarker := d.readShutdownMarker()
-	if isCopy { // needs the marker again if it is interrupted
-		if err := d.setAsideLaterSegments(&was); err != nil {
-			return fmt.Errorf("drive: set aside log segments that are newer than the copy: %w", err)
+	if isCopy && was.Running || was.Restore {
+		return d.openLiveCopy(ctx, &was)
+	}
+	if isCopy {
+		// This needs the marker again if it is interrupted. Older releases update only the marker.
+		if end := d.lastShutdown.raftEnd.At; !end.IsZero() && end == was.Logs[raftName] {
+			if err := d.setAsideLaterSegments(&was, raftName, shardsName); err != nil {
+				return err
+			}
 		}
+		d.deferred.sweepPending.Store(true) // the copy may have blob files that the original has deleted
 	}
 	if hasMarker { // the next shutdown counts as clean only if Close writes a new marker
 		if err := d.removeDurably(cleanName); err != nil {
 			return err
 		}
-	}
-	if isCopy {
-		if was.Running {
-			return d.openLiveCopy(ctx, was.HeldSince)
-		}
-		d.deferred.sweepPending.Store(true) // the copy may have blob files that the original has deleted
 	}
 	if !d.clean {
 		if err := d.dropUnsyncedPages(); err != nil {
@@ -64,7 +71,7 @@ func (d *Drive) openContents(ctx context.Context) error {
 	if err := d.openShards(ctx); err != nil {
 		return err
 	}
-	return d.updateOrigin(func(o *origin) { o.Running, o.HeldSince = true, time.Time{} })
+	return d.updateOrigin(func(o *origin) { o.Running = true })
 }
 
 // lacksAllLogs reports whether the drive has no log segments, although it has the directory of a log
@@ -80,23 +87,16 @@ func (d *Drive) lacksAllLogs(was *origin) (lacks bool) {
 	return lacks
 }
 
-// setAsideLaterSegments moves away the segments that do not continue the copied logs. They remain if a
-// copy is restored over a newer drive, and their records would delete restored shards. It does nothing
-// unless the recorded ends of the logs are known to cover everything that the copy needs.
-func (d *Drive) setAsideLaterSegments(was *origin) error {
-	var names []string
-	if end := d.lastShutdown.raftEnd.At; !was.Running && !end.IsZero() && end == was.Logs[raftName] { // older releases update only the marker
-		names = []string{raftName, shardsName}
-	} else if !was.HeldSince.IsZero() {
-		names = []string{shardsName}
-	}
+// setAsideLaterSegments moves away the segments that do not continue the named logs. They remain if a
+// copy is restored over a newer drive. The recorded ends of the logs must cover all that the copy needs.
+func (d *Drive) setAsideLaterSegments(was *origin, names ...string) error {
 	for _, name := range names {
-		paths, err := log.FindDetachedSegments(d.logConfig(name), was.Logs[name].Segment)
+		paths, _, err := log.FindDetachedSegments(d.logConfig(name), was.Logs[name].Segment)
 		if err == nil && len(paths) > 0 {
 			err = d.moveFilesAside(name, paths)
 		}
 		if err != nil {
-			return err
+			return fmt.Errorf("drive: set aside log segments that are newer than the copy: %w", err)
 		}
 	}
 	return nil
@@ -119,43 +119,106 @@ func (d *Drive) moveFilesAside(name string, paths []string) error {
 }
 
 // openLiveCopy repairs and opens a live copy. If it is interrupted, the next Open repeats it.
-func (d *Drive) openLiveCopy(ctx context.Context, heldSince time.Time) error {
-	d.log.Warn("the drive was copied from a running server; rebuilding its shard index", "backup_hold", !heldSince.IsZero())
-	d.clean, d.lastShutdown = false, shutdownMarker{} // the marker can only be left over from an earlier copy
-	for name, repair := range map[string]func() error{
-		badgerName: func() error { return d.repairCopiedDatabase(ctx) },
-		raftName:   d.repairCopiedRaftLog,
-	} {
-		_, err := d.cfg.FS.Stat(d.path(name))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue
-		}
-		reason := errors.New("it can reference shards that were written after the backup began")
-		if heldSince.IsZero() {
-			if reason = repair(); reason == nil {
-				continue
-			} else if !IsDamage(reason) {
-				return fmt.Errorf("drive: repair the copy of %s: %w", d.path(name), reason)
-			}
-		}
-		aside, err := d.renameAside(name)
-		if err != nil {
-			return err
-		}
-		d.log.Warn("copied metadata was set aside", "to", aside, "reason", reason)
+func (d *Drive) openLiveCopy(ctx context.Context, was *origin) error {
+	d.log.Warn("the drive was copied from a running server; rebuilding its shard index", "backup_hold", !was.HeldSince.IsZero())
+	restored, err := d.repairMetadata(ctx, was)
+	if err == nil && restored {
+		err = d.setAsideLaterSegments(was, shardsName)
 	}
-	if err := d.openBadger(ctx); err != nil {
-		return err
+	if err == nil {
+		err = d.ignoreLaterDeletions(was)
 	}
-	if err := d.rebuildIndex(ctx); err != nil {
+	if err == nil {
+		d.clean, d.lastShutdown = false, shutdownMarker{} // the marker can only be a leftover
+		err = d.removeDurably(cleanName)
+	}
+	if err == nil {
+		err = d.openBadger(ctx)
+	}
+	if err == nil {
+		err = d.rebuildIndex(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	return d.updateOrigin(func(o *origin) {
-		if !o.Copied || !heldSince.IsZero() {
-			o.CopyHeldSince = heldSince
+		if !o.Copied || !was.HeldSince.IsZero() {
+			o.CopyHeldSince = was.HeldSince
 		}
-		o.Copied, o.HeldSince = true, time.Time{}
+		if end := d.shard.End(); end.Less(o.IgnoreTo) {
+			o.IgnoreTo = end
+		}
+		o.Copied, o.Restore, o.Restored = true, false, restored
 	})
+}
+
+// repairMetadata makes the database and the Raft log of a live copy consistent. A copy from a hold keeps
+// them if it can, because it may have been taken after a crash, and then has the only record of newer
+// writes. restored reports whether such a copy is left with only the backups of the hold.
+func (d *Drive) repairMetadata(ctx context.Context, was *origin) (restored bool, err error) {
+	held, heldEnd, stoppedAt := !was.HeldSince.IsZero(), was.Logs[raftName], d.lastShutdown.raftEnd.At
+	// A later shutdown shows that the metadata belongs to a directory over which the copy was restored.
+	restored = was.Restore || held && !stoppedAt.IsZero() && !stoppedAt.Less(heldEnd)
+	for _, name := range []string{raftName, badgerName} {
+		if _, err := d.cfg.FS.Stat(d.path(name)); errors.Is(err, fs.ErrNotExist) {
+			restored = restored || held && name == raftName
+			continue
+		}
+		var damage error
+		if name == badgerName {
+			damage = d.repairCopiedDatabase(ctx)
+		} else if !restored {
+			if damage = d.repairCopiedRaftLog(); damage == nil && held {
+				restored, damage = d.raftLogEndsBefore(heldEnd)
+			}
+		}
+		if damage != nil && !IsDamage(damage) {
+			return false, fmt.Errorf("drive: repair the copy of %s: %w", d.path(name), damage)
+		} else if damage == nil && !restored {
+			continue
+		}
+		aside, err := d.renameAside(name)
+		if err != nil {
+			return false, err
+		}
+		d.log.Warn("copied metadata was set aside", "to", aside, "reason", cmp.Or(damage, errors.New("the metadata backups of the hold replace it")))
+	}
+	return restored, nil
+}
+
+// raftLogEndsBefore reports whether the Raft log, which must not be open, ends before pos.
+func (d *Drive) raftLogEndsBefore(pos log.Pos) (bool, error) {
+	l, err := log.Open(d.raftConfig(), log.Pos{}, func(log.Pos, uint8, []byte) error { return nil })
+	if err != nil {
+		return false, err
+	}
+	return l.End().Less(pos), l.Close()
+}
+
+// ignoreLaterDeletions disables the deletions that follow the consecutive part of a copied shard log, or
+// the start of its hold. They can be left over from a newer drive, and the copied metadata would still
+// reference their shards. The other records stay in effect, because they can belong to the copy.
+func (d *Drive) ignoreLaterDeletions(was *origin) error {
+	o, from := *was, was.Logs[shardsName]
+	if was.HeldSince.IsZero() {
+		later, first, err := log.FindDetachedSegments(d.logConfig(shardsName), from.Segment)
+		if err != nil || len(later) == 0 {
+			return err
+		}
+		from = log.Pos{Segment: first}
+	}
+	if o.IgnoreTo.IsZero() || from.Less(o.IgnoreFrom) {
+		o.IgnoreFrom = from
+	}
+	o.IgnoreTo = log.Pos{Segment: math.MaxUint64} // until the end of the log is known
+	d.origin.Store(&o)
+	return nil
+}
+
+// isIgnored reports whether ignoreLaterDeletions has disabled a deletion.
+func (d *Drive) isIgnored(deletion index.Deletion) bool {
+	o := d.origin.Load()
+	return !deletion.At.Less(o.IgnoreFrom) && deletion.At.Less(o.IgnoreTo)
 }
 
 // rebuildIndex is like openShards, but durably discards the index, which can reference records that

@@ -1,7 +1,9 @@
 package drive
 
 import (
+	"bytes"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -206,7 +208,7 @@ func TestCrashedOriginalIsNoCopy(t *testing.T) {
 	f.d.Fail(errors.New("crash"))
 	f.d.Close()
 	f.d = reopen(t, f.source)
-	if _, live := f.d.LiveCopy(); live || f.d.WasRepaired() || !f.d.origin.Load().HeldSince.IsZero() {
+	if _, live := f.d.LiveCopy(); live || f.d.WasRepaired() {
 		t.Errorf("origin after a crash: %+v", f.d.origin.Load())
 	}
 	const later = int64(time.Hour)
@@ -237,4 +239,90 @@ func TestReplacedOriginFileDoesNotMakeCopy(t *testing.T) {
 	if _, isCopy, err := d.loadOrigin(); isCopy || err != nil {
 		t.Errorf("loadOrigin = %t, %v; want an original", isCopy, err)
 	}
+}
+
+// countRaftRecords returns the number of records in the Raft log, which must not be open.
+func countRaftRecords(t *testing.T, d *Drive) (n int) {
+	check(t, d.replayRaftLog(func(log.Pos, uint8, []byte) error { n++; return nil }))
+	return n
+}
+
+func TestCopyOfDriveThatFailedInHoldKeepsMetadata(t *testing.T) {
+	f := newCopyFixture(t)
+	check(t, f.d.MarkHeld(time.Now()))
+	f.d.Fail(errors.New("crash"))
+	f.d.Close()
+	f.backUp("")
+	d := f.restore(f.target, 1, true)
+	if n := countRaftRecords(t, d); n != 3 {
+		t.Errorf("%d of 3 Raft records are left; set aside: %v", n, d.Quarantined())
+	}
+}
+
+func TestHeldCopyDiscardsMetadataOfAnotherTime(t *testing.T) {
+	for _, leftover := range []string{"older", "newer"} {
+		f := newCopyFixture(t)
+		if leftover == "older" {
+			f.backUp("")
+			closeDrive(t, f.d)
+			f.start()
+		}
+		check(t, f.d.MarkHeld(time.Now()))
+		f.backUp("/shards/")
+		f.backUp("/blobs/")
+		restored := f.target
+		if leftover == "newer" {
+			closeDrive(t, f.d)
+			copyFiles(t, f.target, f.source, "")
+			restored = f.source
+		}
+		if n := countRaftRecords(t, f.restore(restored, 1, true)); n > 0 {
+			t.Errorf("%d records of the %s Raft log are left", n, leftover)
+		}
+	}
+}
+
+func TestLiveCopyRestoredOverNewerDriveKeepsItsShards(t *testing.T) {
+	f := newCopyFixture(t)
+	f.backUp("")
+	for n := range copiedShards { // the deletions must be in a later segment
+		put(t, f.d, copySpec(200+n), content(copySpec(200+n), 0))
+	}
+	f.deleteMost()
+	f.d.Fail(errors.New("crash"))
+	f.d.Close()
+	copyFiles(t, f.target, f.source, "")
+	closeDrive(t, f.restore(f.source, 1, true))
+	check(t, os.RemoveAll(filepath.Join(f.source.Path, badgerName)))
+	f.restore(f.source, 1, true)
+}
+
+func TestRepairOfCopyKeepsDamagedRaftSegment(t *testing.T) {
+	f := newCopyFixture(t)
+	f.backUp("")
+	name := fmt.Sprintf("%06d.log", f.d.raft.End().Segment)
+	path := filepath.Join(f.target.Path, raftName, name)
+	damaged, err := os.ReadFile(path)
+	check(t, err)
+	damaged[50]++ // in the head record
+	check(t, os.WriteFile(path, damaged, 0o600))
+	f.restore(f.target, 1, true)
+	if kept, err := os.ReadFile(filepath.Join(f.target.Path, raftName+quarantineSuffix, name)); !bytes.Equal(kept, damaged) {
+		t.Errorf("the segment was not kept: %v", err)
+	}
+}
+
+func TestInterruptedHoldKeepsShardsAcrossRestarts(t *testing.T) {
+	f := newCopyFixture(t)
+	check(t, f.d.MarkHeld(time.Now()))
+	f.d.Fail(errors.New("crash"))
+	remove := func() error { return f.d.Delete(t.Context(), []node.Shard{copySpec(0).Shard}) }
+	for range 2 {
+		f.d.Close()
+		if f.d = open(t, f.source); remove() == nil || f.d.CheckHold() == nil {
+			t.Fatal("the drive must keep its shards, and report that the hold was interrupted")
+		}
+	}
+	f.d.Release()
+	check(t, remove())
 }

@@ -31,8 +31,16 @@ type origin struct {
 	Running bool         `json:"running"`
 	// Lock identifies the lock file, which is open while the drive runs.
 	Lock fileIdentity `json:"lock,omitzero"`
-	// HeldSince is set during a backup hold; see MarkHeld.
+	// HeldSince is set during a backup hold, even after an interruption; see MarkHeld.
 	HeldSince time.Time `json:"held_since,omitzero"`
+	// Restore is set from RestoreHold until the next Open. Restored is set if Open has left the drive with
+	// no metadata except the backups of the hold.
+	Restore  bool `json:"restore,omitempty"`
+	Restored bool `json:"restored,omitempty"`
+	// IgnoreFrom and IgnoreTo delimit the part of the shard log whose deletions do not apply; see
+	// ignoreLaterDeletions.
+	IgnoreFrom log.Pos `json:"ignore_from,omitzero"`
+	IgnoreTo   log.Pos `json:"ignore_to,omitzero"`
 	// Logs holds the end of each log that is not empty, by the name of its directory.
 	Logs map[string]log.Pos `json:"logs,omitempty"`
 	// Copied is set from the repair of a live copy until MarkInService. CopyHeldSince is the HeldSince
@@ -80,10 +88,17 @@ func (d *Drive) loadOrigin() (o origin, isCopy bool, err error) {
 		o = origin{}
 	}
 	d.origin.Store(&o)
-	// A program that moves closed files between tiers replaces the origin file, but not the lock file.
-	lock := identifyFile(d.path(lockName))
-	inPlace := o.Running && o.HeldSince.IsZero() && lock.Inode == o.Lock.Inode && lock.Born == o.Lock.Born
-	return o, !inPlace && identifyFile(d.path(OriginName)).isCopyOf(o.File), nil
+	if !identifyFile(d.path(OriginName)).isCopyOf(o.File) {
+		return o, false, nil
+	}
+	if lock := identifyFile(d.path(lockName)); !o.Running || !o.HeldSince.IsZero() || lock.Inode != o.Lock.Inode || lock.Born != o.Lock.Born {
+		return o, true, nil
+	}
+	// A program that moves closed files between tiers replaces the origin file, but not the lock file. So
+	// does rsync if it restores a copy over its original, but that leaves traces of a later run.
+	later, _, err := log.FindDetachedSegments(d.logConfig(shardsName), o.Logs[shardsName].Segment)
+	_, noMarker := d.cfg.FS.Stat(d.path(cleanName))
+	return o, len(later) > 0 || noMarker == nil, err
 }
 
 // updateOrigin durably replaces the origin file. If that fails, it removes the outdated file.
@@ -99,7 +114,8 @@ func (d *Drive) updateOrigin(change func(*origin)) error {
 			return err
 		}
 	}
-	if d.origin.Store(&o); err == nil || vfs.IsFull(err) && o.HeldSince.IsZero() { // a full drive must still open
+	// A full drive must still open, even if it loses the mark of an interrupted hold.
+	if d.origin.Store(&o); err == nil || vfs.IsFull(err) && (o.HeldSince.IsZero() || d.interrupted.Load() && !o.Restore) {
 		return nil
 	}
 	return fmt.Errorf("drive: write %s: %w", d.path(OriginName), err)
@@ -144,13 +160,16 @@ func (d *Drive) logEnds() map[string]log.Pos {
 }
 
 // MarkHeld records that every group has a metadata backup that is not older than since, and that the
-// drive keeps the shards that these backups reference. A copy of the drive then resumes from the
-// backups. The zero time removes the mark, and so does closing or opening the drive.
+// drive keeps the shards that these backups reference. The zero time removes the mark, and so does a
+// clean shutdown. If Open finds the mark, the hold continues; see InterruptedHold.
 func (d *Drive) MarkHeld(since time.Time) error {
 	d.origin.heldSince.Store(&since)
-	return d.inOwnDirectory(func() error {
-		return d.classifyError(d.updateOrigin(func(o *origin) { o.HeldSince = *d.origin.heldSince.Load() }))
-	})
+	return d.changeOrigin(func(o *origin) { o.HeldSince, o.Restored = *d.origin.heldSince.Load(), false })
+}
+
+// changeOrigin is updateOrigin for an open drive.
+func (d *Drive) changeOrigin(change func(*origin)) error {
+	return d.inOwnDirectory(func() error { return d.classifyError(d.updateOrigin(change)) })
 }
 
 // LiveCopy reports whether the drive was copied from a running server, and has not been in service
@@ -166,7 +185,5 @@ func (d *Drive) MarkInService() error {
 	if o := d.origin.Load(); !o.Copied && len(o.Logs) == len(d.logEnds()) {
 		return nil
 	}
-	return d.inOwnDirectory(func() error {
-		return d.classifyError(d.updateOrigin(func(o *origin) { o.Copied, o.CopyHeldSince = false, time.Time{} }))
-	})
+	return d.changeOrigin(func(o *origin) { o.Copied, o.CopyHeldSince = false, time.Time{} })
 }

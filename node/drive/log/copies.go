@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,23 +113,23 @@ func CreateSuccessor(cfg Config, oldDir string) error {
 }
 
 // FindDetachedSegments searches the segments from the given number onward for the first one that has
-// no end record, and returns the paths of the segments after it.
-func FindDetachedSegments(cfg Config, from uint64) (paths []string, err error) {
+// no end record, and returns the paths of the segments after it, and the number of the first of them.
+func FindDetachedSegments(cfg Config, from uint64) (paths []string, first uint64, err error) {
 	cfg.AllowGaps = true
 	l, err := openLog(cfg, func(l *Log) error {
 		r := &recovery{Log: l}
 		err := r.listSegments()
 		for i := 1; i < len(r.ids) && err == nil; i++ {
 			if len(paths) > 0 || r.ids[i-1] >= from && r.lacksEndRecord(r.ids[i-1]) {
-				paths = append(paths, r.files.path(r.ids[i]))
+				paths, first = append(paths, r.files.path(r.ids[i])), cmp.Or(first, r.ids[i])
 			}
 		}
 		return err
 	})
 	if err != nil {
-		return nil, err
+		return nil, 0, err
 	}
-	return paths, l.Close()
+	return paths, first, l.Close()
 }
 
 // writableSegments is the number of segments in a directory listing that can still receive records:
