@@ -99,9 +99,15 @@ func sortBranches(branches []branch) {
 		}
 		return 0
 	}
+	unplaced := func(b branch) int { // a backup has no log that could show its side of a fork
+		if b[0].Origin == disk.Backup && b[0].InForkedTerm {
+			return 1
+		}
+		return 0
+	}
 	slices.SortStableFunc(branches, func(a, b branch) int {
-		return cmp.Or(lapsed(a)-lapsed(b), b.lastRecovery().Time.Compare(a.lastRecovery().Time), cmp.Compare(generation(b[0]), generation(a[0])), superseded(a, b)-superseded(b, a),
-			cmp.Compare(b[0].Tip().Term, a[0].Tip().Term), cmp.Compare(b[0].LastChangeMs, a[0].LastChangeMs))
+		return cmp.Or(lapsed(a)-lapsed(b), b.lastRecovery().Time.Compare(a.lastRecovery().Time), cmp.Compare(generation(b[0]), generation(a[0])),
+			unplaced(a)-unplaced(b), superseded(a, b)-superseded(b, a), cmp.Compare(b[0].Tip().Term, a[0].Tip().Term), cmp.Compare(b[0].LastChangeMs, a[0].LastChangeMs))
 	})
 }
 

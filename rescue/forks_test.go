@@ -3,9 +3,11 @@
 package rescue
 
 import (
+	"bytes"
 	"maps"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
@@ -18,6 +20,7 @@ import (
 	"holdfast/internal/testsupport/servertest"
 	"holdfast/internal/testsupport/vfstest"
 	"holdfast/meta"
+	"holdfast/meta/backup"
 	"holdfast/meta/history"
 	"holdfast/meta/raftlog"
 	"holdfast/meta/raftstate"
@@ -25,6 +28,7 @@ import (
 	"holdfast/node/drive"
 	"holdfast/node/drive/log"
 	"holdfast/proto/metapb"
+	"holdfast/rescue/disk"
 	"holdfast/seal"
 )
 
@@ -33,6 +37,21 @@ import (
 type forkSide struct {
 	base, last uint64
 	clockMs    int64 // time of the commands, which also distinguishes the sides
+}
+
+// writeBackup stores the group's records as a backup from before the fork.
+func (s forkSide) writeBackup(t *testing.T, dir string, txn raftstate.Txn, st *raftstate.State, group uint32) {
+	identity, err := disk.ReadIdentity(dir)
+	check(t, err)
+	h := backup.Header{Cluster: identity.Cluster, Group: group, Time: time.UnixMilli(1000), Index: forkIndex, Term: s.entry(0).Term, Config: st.Config.Encode()}
+	prefix := raftstate.RangePrefix(st.RangeID)
+	it := txn.Iterate(prefix)
+	defer it.Close()
+	it.Seek(prefix)
+	var w raftstate.ChunkWriter
+	var file bytes.Buffer
+	check(t, backup.Encode(&file, h, func() ([]byte, error) { return w.Next(it, txn, 1<<20) }))
+	requireNoError(t, os.MkdirAll(filepath.Join(dir, backup.DirName), 0o700), os.WriteFile(backup.Path(dir, h), file.Bytes(), 0o600))
 }
 
 const forkIndex = 1000
@@ -47,7 +66,7 @@ func (s forkSide) command(i uint64) []byte {
 }
 
 // write returns a copy of the drive in which all groups have the position and the log of s. If kept
-// is not nil, the replicas are quarantined.
+// is not nil, the replicas are quarantined, and the drive has a backup.
 func (s forkSide) write(t *testing.T, from *driveCopy, kept *raftstate.Kept) string {
 	dir := vfstest.MemoryDir(t)
 	check(t, os.CopyFS(dir, os.DirFS(from.dir)))
@@ -62,6 +81,9 @@ func (s forkSide) write(t *testing.T, from *driveCopy, kept *raftstate.Kept) str
 		check(t, raftstate.Update(kv, func(txn raftstate.Txn) error {
 			st, err = raftstate.Load(txn, group)
 			check(t, err)
+			if kept != nil {
+				s.writeBackup(t, dir, txn, st, group)
+			}
 			return raftstate.SaveApplied(txn, group, st.RaftID, s.entry(s.last), time.UnixMilli(s.clockMs+int64(s.last)))
 		}))
 		if kept != nil {

@@ -35,7 +35,7 @@ func (r *Replica) RelationTo(later *Replica) Relation {
 	switch {
 	case later.excludes(tip) || r.conflictsWith(later):
 		return Diverged
-	case r.inForkedTerm && !later.hasLastCommandOf(r):
+	case r.InForkedTerm && !later.hasLastCommandOf(r):
 		return Ambiguous
 	case later.hasEntry(tip), later.wasRolledBackTo(r):
 		return Ancestor

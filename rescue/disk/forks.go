@@ -24,7 +24,7 @@ func MarkForks(all []*Replica) {
 	}
 	for _, r := range all {
 		if forked[r.Tip().Term] {
-			r.inForkedTerm, r.LastChangeMs = true, max(r.appliedMs, r.lastChange().UnixMilli())
+			r.InForkedTerm, r.LastChangeMs = true, max(r.appliedMs, r.lastChange().UnixMilli())
 		}
 	}
 }

@@ -69,14 +69,14 @@ type Replica struct {
 	Applied uint64
 	// RaftID identifies the replica within its group.
 	RaftID uint64
-	// LastChangeMs is the time of the last change, if the replica ends in a forked term and the time is
-	// known. It is set by MarkForks.
+	// InForkedTerm is set by MarkForks if the replica ends in a term that has forked. LastChangeMs is then
+	// the time of its last change, if known.
+	InForkedTerm bool
 	LastChangeMs int64
 
-	fork         history.Fork // the reason why a server has kept the replica, if any
-	inForkedTerm bool         // the last entry is in a term that has forked
-	lostFork     bool         // the replica is on the losing side of a fork within one term
-	appliedMs    int64        // time of the last change in the records, or 0
+	fork      history.Fork // the reason why a server has kept the replica, if any
+	lostFork  bool         // the replica is on the losing side of a fork within one term
+	appliedMs int64        // time of the last change in the records, or 0
 
 	voters   []uint64          // Raft IDs of the voters as of Applied, or nil if unknown
 	term     uint64            // term of the command at Applied
