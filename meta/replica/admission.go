@@ -72,6 +72,20 @@ func (l *loop) localClaims(r *replica) (claims []*history.Claim) {
 	return claims
 }
 
+// CommittedChanges returns a number that changes whenever a replica on a local drive commits an entry,
+// except in the system group. It does not block.
+func (h *Host) CommittedChanges(drive id.Drive) (n uint64) {
+	if l := h.driveLoop(drive); l != nil {
+		for group, r := range *l.published.Load() {
+			if r.historyMu.Lock(); group != 0 {
+				n += r.history.Last.Index
+			}
+			r.historyMu.Unlock()
+		}
+	}
+	return n
+}
+
 // judgeLocally stops r if a recovery on this host has superseded it.
 func (l *loop) judgeLocally(r *replica) {
 	for _, peer := range l.localClaims(r) {
@@ -123,6 +137,9 @@ func (l *loop) judge(group uint32, peer *history.Claim) history.Verdict {
 func (l *loop) onClaim(m *Message) {
 	peer := m.Control.Claim
 	if m.Control.Kind == ClaimRequest {
+		if r := l.replicas[m.Group]; r != nil && peer.Tail.Index > 0 && l.recentClaim(m.Group, m.From) == nil {
+			l.onLateVoter(r)
+		}
 		l.sendClaim(m.Group, m.From, ClaimReport)
 	}
 	key := claimKey{m.Group, m.From}

@@ -103,9 +103,17 @@ func (h *Host) MissedVoter(drive id.Drive) bool {
 	return l != nil && l.missedVoter.Load()
 }
 
+// onLateVoter resumes the exchange of tails, which r may have ended before a quorum had started.
+func (l *loop) onLateVoter(r *replica) {
+	ended := l.tick >= r.exchangeFrom+firstElectionTicks
+	if r.exchangeFrom = l.tick; ended {
+		l.exchangeTails(r)
+	}
+}
+
 // exchangeTails makes a voter that has just started exchange claims with the other voters.
 func (l *loop) exchangeTails(r *replica) {
-	if l.tick >= firstElectionTicks || !r.isBeforeFirstLeader() {
+	if l.tick >= r.exchangeFrom+firstElectionTicks || !r.isBeforeFirstLeader() {
 		return
 	}
 	if l.awaitsTails(r) {

@@ -445,6 +445,34 @@ func TestLastWriteSurvivesRollbackOfMinority(t *testing.T) {
 	}
 }
 
+// The first two voters have stopped comparing their logs by the time that a quorum has started.
+func TestLastWriteSurvivesStaggeredStart(t *testing.T) {
+	for seed := range uint64(20) {
+		synctest.Test(t, func(t *testing.T) {
+			s := newCustomSim(t, seed, 5, 1, 5, 1, allowLosses)
+			s.putKeys(1, 5)
+			s.waitEqual(1)
+			time.Sleep(5 * time.Second)
+			leader := s.waitForLeader(1)
+			var restores []func()
+			for i := range 4 {
+				restores = append(restores, s.drives[(leader+1+i)%5].Snapshot())
+			}
+			s.put("last")
+			s.restartOnly()
+			for _, restore := range restores {
+				restore()
+			}
+			for i := range 5 {
+				if s.start((leader + i) % 5); i == 1 {
+					time.Sleep(20*time.Second + time.Duration(seed)*70*time.Millisecond)
+				}
+			}
+			s.expectKeys("last", "never")
+		})
+	}
+}
+
 // The restored drive and the lagging one were stopped cleanly, so neither has a vote delay.
 func TestFirstElectionAfterCleanStopAwaitsLastWrite(t *testing.T) {
 	for _, delay := range []time.Duration{4 * time.Second, 20 * time.Second} {

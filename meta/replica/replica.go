@@ -106,6 +106,7 @@ type replica struct {
 	outdated        bool
 	respectsLease   bool            // see campaignForRandomTerm
 	initialTail     history.EntryID // result of tail when the drive was opened; immutable
+	exchangeFrom    uint64          // tick at which the last voter appeared; see exchangeTails
 	electingUntil   uint64          // tick by which an election that awaitsTails has delayed should be over
 	lastAtHeartbeat uint64          // last log index at the previous call of storeCommitIndex
 
