@@ -23,9 +23,12 @@ func (s *server) startRestoreGuard() {
 	st := s.core.storage
 	cfg := restoreguard.Config{
 		Metadata: s.core.meta, Drives: st.guardedDrives, Opened: st.opened, OnNewerDrive: s.recordNewerDrive, Now: s.cfg.Now, Logger: s.cfg.Logger,
-		OnOlderDrive: s.recordOlderDrive,
-		IsMetadata:   func(d id.Drive) bool { return s.directory.View().IsMetadata(d) },
-		Reconnects:   func() uint64 { return 0 },
+		OnRestoredVoter: func(ctx context.Context, d id.Drive, revision uint64) error {
+			return cluster.RecordUnannouncedRollback(ctx, s.core.meta, fmt.Sprint(d, revision), time.Now())
+		},
+		Replicas:   st.host,
+		IsMetadata: func(d id.Drive) bool { return s.directory.View().IsMetadata(d) },
+		Reconnects: func() uint64 { return 0 },
 	}
 	if s.network != nil {
 		cfg.Reconnects = s.network.admission.roster.Reconnects
@@ -56,15 +59,6 @@ func (s *server) recordNewerDrive(ctx context.Context, d node.Status, revision u
 		return nil
 	}
 	return cluster.RecordUnannouncedRollback(ctx, s.core.meta, fmt.Sprint(d.ID, revision, lostAt.UnixMilli()), time.Now())
-}
-
-// recordOlderDrive implements restoreguard.Config.OnOlderDrive. It records a rollback if the restored
-// drive has voted while another voter was offline, because only these two may have had the last writes.
-func (s *server) recordOlderDrive(ctx context.Context, d id.Drive, revision uint64) error {
-	if !s.core.storage.host.MissedVoter(d) {
-		return nil
-	}
-	return cluster.RecordUnannouncedRollback(ctx, s.core.meta, fmt.Sprint(d, revision), time.Now())
 }
 
 func (s *server) waitDrivesCompared(ctx context.Context) error {

@@ -2,8 +2,9 @@
 // snapshot was restored.
 //
 // A token is written to a drive and then recorded in the system group: when the drive is opened,
-// periodically while it receives shards, and at shutdown. A drive that lacks its recorded token has
-// lost shards. A drive that has confirmed a later token proves that the metadata has lost changes.
+// periodically while it receives shards or object metadata, and at shutdown. A drive that lacks its
+// recorded token has lost shards. A drive that has confirmed a later token proves that the metadata has
+// lost changes.
 //
 // A copy that was taken after the last token looks like a drive after a power cut. Each token
 // therefore limits the data IDs of the shards that may follow it, and a drive is unverified from
@@ -60,6 +61,12 @@ type Drive interface {
 	ObserveCommits(observe func(context.Context, id.Data) error)
 }
 
+// Replicas describes the metadata replicas on the local drives; see replica.Host.
+type Replicas interface {
+	MissedVoter(d id.Drive) bool
+	CommittedChanges(d id.Drive) uint64
+}
+
 // Config configures a Guard. All fields are required.
 type Config struct {
 	Metadata documents.Group
@@ -71,8 +78,10 @@ type Config struct {
 	// OnNewerDrive records that the metadata has lost a change that was made at lostAt, after the
 	// given revision of the system group. lostAt is zero if it is unknown.
 	OnNewerDrive func(ctx context.Context, d node.Status, revision uint64, lostAt time.Time) error
-	// OnOlderDrive is called at each comparison of a drive that has lost the token with the given revision.
-	OnOlderDrive func(ctx context.Context, d id.Drive, revision uint64) error
+	// OnRestoredVoter records that a drive has lost the token with the given revision, and has then voted
+	// while another voter was offline. Only these two may have had the last writes.
+	OnRestoredVoter func(ctx context.Context, d id.Drive, revision uint64) error
+	Replicas        Replicas
 	// Reconnects returns a number that changes if the process may have been reverted to a snapshot of its
 	// memory. Its drives then go back in time without being opened again.
 	Reconnects func() uint64

@@ -24,22 +24,26 @@ var errCrashed = errors.New("crashed")
 
 // fixture is a system group and the disk of one drive.
 type fixture struct {
-	t          *testing.T
-	guard      *Guard
-	opened     chan struct{}
-	stop       func()
-	reconnects atomic.Uint64
+	t           *testing.T
+	guard       *Guard
+	opened      chan struct{}
+	stop        func()
+	reconnects  atomic.Uint64
+	committed   atomic.Uint64
+	missedVoter atomic.Bool
 
-	mu           sync.Mutex
-	store        *fsm.MapStore
-	drive        *fakeDrive
-	file         []byte
-	writes       uint64 // to the file and to the group
-	crashAt      uint64 // number of writes after which all writes fail, or 0
-	older, newer bool
-	checked      id.DataPeriod
-	checkErr     error
-	recoveries   cluster.Recoveries
+	mu             sync.Mutex
+	store          *fsm.MapStore
+	drive          *fakeDrive
+	file           []byte
+	writes         uint64 // to the file and to the group
+	crashAt        uint64 // number of writes after which all writes fail, or 0
+	older, newer   bool
+	checked        id.DataPeriod
+	checkErr       error
+	queryErr       error
+	restoredVoters int
+	recoveries     cluster.Recoveries
 }
 
 type fakeDrive struct {
@@ -88,9 +92,16 @@ func (f *fixture) Apply(_ context.Context, group uint32, cmd *metapb.Command) (r
 }
 
 func (f *fixture) Query(_ context.Context, group uint32, q *metapb.Query) (a *metapb.Answer, err error) {
-	f.locked(func() { a, err = fsm.Answer(f.store, group, q) })
+	f.locked(func() {
+		if err = f.queryErr; err == nil {
+			a, err = fsm.Answer(f.store, group, q)
+		}
+	})
 	return a, err
 }
+
+func (f *fixture) MissedVoter(id.Drive) bool        { return f.missedVoter.Load() }
+func (f *fixture) CommittedChanges(id.Drive) uint64 { return f.committed.Load() }
 
 func withFixture(t *testing.T, test func(*fixture)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -105,7 +116,8 @@ func (f *fixture) start(clean bool) {
 	f.drive, f.older, f.newer, f.checked = &fakeDrive{fixture: f, clean: clean}, false, false, id.DataPeriod{}
 	f.guard = New(Config{
 		Metadata: f, Opened: f.opened, IsMetadata: func(id.Drive) bool { return false }, Now: time.Now, Logger: slog.New(slog.DiscardHandler),
-		Reconnects: f.reconnects.Load, OnOlderDrive: func(context.Context, id.Drive, uint64) error { return nil },
+		Reconnects: f.reconnects.Load, Replicas: f,
+		OnRestoredVoter: func(context.Context, id.Drive, uint64) error { return f.write(func() { f.restoredVoters++ }) },
 		Drives: func() (all []Drive) {
 			f.locked(func() { all = []Drive{f.drive} })
 			return all
@@ -354,6 +366,30 @@ func TestAllShardsAreCheckedOnceAfterRecovery(t *testing.T) {
 				if f.start(true); f.checked.Contains(old) != want || len(f.unverified()) != 0 {
 					t.Errorf("observed: %t; checked %+v, want old data: %t; unverified: %v", observed, f.checked, want, f.unverified())
 				}
+			}
+		})
+	}
+}
+
+// The drive receives only metadata, and its node restarts before the system group has a quorum.
+func TestRestoredVoterIsReportedAfterRestart(t *testing.T) {
+	for _, restored := range []bool{false, true} {
+		withFixture(t, func(f *fixture) {
+			snapshot, _ := f.drive.ReadStartFile()
+			f.committed.Add(1)
+			f.idle()
+			if f.kill(); restored {
+				f.file = snapshot
+			}
+			f.queryErr = errCrashed
+			f.missedVoter.Store(true)
+			f.start(false)
+			f.kill()
+			f.queryErr = nil
+			f.missedVoter.Store(false)
+			f.start(false)
+			if f.idle(); (f.restoredVoters == 1) != restored {
+				t.Errorf("restored: %t; %d reports", restored, f.restoredVoters)
 			}
 		})
 	}

@@ -55,6 +55,8 @@ type tokenFile struct {
 	// Next lists the tokens generated after Last, oldest first. Any one of them may have been
 	// recorded in the system group.
 	Next []string `json:"next"`
+	// MissedVoter preserves the result of Replicas.MissedVoter until the tokens have been compared.
+	MissedVoter bool `json:"missed_voter,omitempty"`
 }
 
 // parseFile returns no tokens if text is invalid.

@@ -3,6 +3,7 @@ package restoreguard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -24,7 +25,8 @@ type watcher struct {
 	compared     atomic.Bool
 	changed      atomic.Bool                  // the drive needs a new token
 	check        atomic.Pointer[pendingCheck] // nil if no shards need to be checked
-	lostRevision uint64                       // see Config.OnOlderDrive
+	lostRevision uint64                       // see Config.OnRestoredVoter
+	committed    uint64                       // result of Replicas.CommittedChanges at the last update
 	reconnects   uint64                       // result of Config.Reconnects at the start of the last check
 
 	recoveriesMu sync.Mutex
@@ -78,6 +80,7 @@ func (w *watcher) onCommit(ctx context.Context, data id.Data) error {
 func (w *watcher) run(ctx context.Context) {
 	defer close(w.stopped)
 	for failures := 0; w.watcherOf(w.drive) == w; {
+		w.observeReplicas()
 		delay := wait.NextTick(tokenInterval)
 		if err := w.update(ctx, attemptTimeout); err == nil {
 			failures = 0
@@ -88,11 +91,19 @@ func (w *watcher) run(ctx context.Context) {
 			delay = wait.Backoff(failures, minBackoff, maxBackoff)
 		}
 		if !wait.SleepOrWake(ctx, delay, w.wake) {
-			if w.changed.Load() && !w.drive.Status().Out {
+			if w.observeReplicas(); w.changed.Load() && !w.drive.Status().Out {
 				_ = w.update(context.WithoutCancel(ctx), maxDelay) // the previous token remains valid
 			}
 			return
 		}
+	}
+}
+
+// observeReplicas requests a new token if the metadata on the drive has changed.
+func (w *watcher) observeReplicas() {
+	if n := w.cfg.Replicas.CommittedChanges(w.drive.ID()); n != w.committed {
+		w.committed = n
+		w.changed.Store(true)
 	}
 }
 
@@ -137,11 +148,16 @@ func (w *watcher) update(ctx context.Context, timeout time.Duration) (err error)
 	if err != nil {
 		return err
 	}
+	file := parseFile(text)
 	doc, err := documents.Get(ctx, w.cfg.Metadata, collection, w.drive.ID().String())
 	if err != nil {
+		if !w.compared.Load() && !file.MissedVoter && w.cfg.Replicas.MissedVoter(w.drive.ID()) {
+			file.MissedVoter = true
+			err = errors.Join(err, file.writeTo(w.drive))
+		}
 		return err
 	}
-	file, recorded := parseFile(text), string(doc.GetValue())
+	recorded := string(doc.GetValue())
 	differs, err := w.recordFindings(ctx, file, doc)
 	if err != nil {
 		return err
@@ -178,10 +194,11 @@ func (w *watcher) recordFindings(ctx context.Context, file tokenFile, doc *metap
 	if older && !newer {
 		w.lostRevision = doc.GetRevision()
 	}
-	if w.lostRevision != 0 {
-		if err := w.cfg.OnOlderDrive(ctx, w.drive.ID(), w.lostRevision); err != nil {
+	if w.lostRevision != 0 && (file.MissedVoter || w.cfg.Replicas.MissedVoter(w.drive.ID())) {
+		if err := w.cfg.OnRestoredVoter(ctx, w.drive.ID(), w.lostRevision); err != nil {
 			return true, err
 		}
+		w.lostRevision = 0
 	}
 	recorded := parseToken(string(doc.GetValue()))
 	w.recoveriesMu.Lock()

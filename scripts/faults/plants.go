@@ -182,6 +182,7 @@ var plantedBugs = []plantedBug{
 	{"histories gain old shards without a token", "cluster/restoreguard/watcher.go", "announced != nil && err == nil", "announced != nil", "./cluster/restoreguard", "TestOldShardIsNotAcknowledgedWithoutToken"},
 	{"histories are not checked after a recovery", "cluster/restoreguard/watcher.go", "w.recoveries == *code {", "w.recoveries != \"\" {", "./cluster/restoreguard", "TestAllShardsAreCheckedOnceAfterRecovery"},
 	{"histories count as checked before a node has observed a recovery", "cluster/operations/collect.go", "p.distrustOutdatedChecks(reports, recoveries.digest)", "", "./cluster/operations", "TestRedundancyIsNotFullUntilNodesHaveObservedRecovery"},
+	{"histories of metadata drives keep one token", "cluster/restoreguard/watcher.go", "n != w.committed {", "n < w.committed {", "./cluster/restoreguard", "TestRestoredVoterIsReportedAfterRestart"},
 	{"histories lose their last write without a report", "meta/replica/election.go", "l.missedVoter.Store(true)", "", "./meta/replica", "TestFirstElectionAfterCleanStopAwaitsLastWrite"},
 	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
