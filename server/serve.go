@@ -382,6 +382,9 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err := s.initMetadataBackups(); err != nil {
 		return err
 	}
+	if err := s.backups.ResumeHold(ctx); err != nil {
+		return err
+	}
 	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys,
 		Now: s.cfg.Now, Logger: s.cfg.Logger, BindingKey: bindingKey, ScanBackups: s.backups.ScanKeyUse,
 		Level: func() release.Level { return s.directory.View().Level }}

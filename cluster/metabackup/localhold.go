@@ -214,10 +214,16 @@ func (j *Job) forNeededDrives(use func(Drive) error) (names []string, err error)
 	return names, calls.Wait()
 }
 
+// ResumeHold continues the interrupted hold of the local drives, if any. Call it before the node serves
+// requests.
+func (j *Job) ResumeHold(ctx context.Context) error {
+	_, err := j.changeHold(ctx, &holdCall{})
+	return err
+}
+
 // WatchHolds ends this node's holds when they expire or another node has ended them. It returns when
 // ctx is done.
 func (j *Job) WatchHolds(ctx context.Context) {
-	_, _ = j.changeHold(ctx, &holdCall{}) // resumes an interrupted hold
 	for {
 		select {
 		case <-j.local.started:
