@@ -40,7 +40,7 @@ func (c *segmentCopier) copyIfLive(pos log.Pos, recordKind uint8, payload []byte
 		return err
 	}
 	if op.Kind == index.Delete {
-		return c.copyDeletions(op.Deleted)
+		return c.copyDeletions(c.d.withoutIgnored(op.Deleted, pos))
 	}
 	e, ok, err := c.d.index.Get(op.Shard.Shard)
 	if err != nil || !ok || e.Location != pos {
@@ -55,7 +55,7 @@ func (c *segmentCopier) copyIfLive(pos log.Pos, recordKind uint8, payload []byte
 }
 
 func (c *segmentCopier) copyDeletions(deletions []index.Deletion) error {
-	deletions = slices.DeleteFunc(deletions, func(d index.Deletion) bool { return !c.needsDeletion(d) || c.d.isIgnored(d) })
+	deletions = slices.DeleteFunc(deletions, func(d index.Deletion) bool { return !c.needsDeletion(d) })
 	if len(deletions) == 0 {
 		return nil
 	}

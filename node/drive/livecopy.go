@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"math"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"holdfast/internal/vfs"
@@ -215,10 +216,16 @@ func (d *Drive) ignoreLaterDeletions(was *origin) error {
 	return nil
 }
 
-// isIgnored reports whether ignoreLaterDeletions has disabled a deletion.
-func (d *Drive) isIgnored(deletion index.Deletion) bool {
+// withoutIgnored removes the deletions that ignoreLaterDeletions has disabled from the record at pos.
+func (d *Drive) withoutIgnored(deletions []index.Deletion, pos log.Pos) []index.Deletion {
 	o := d.origin.Load()
-	return !deletion.At.Less(o.IgnoreFrom) && deletion.At.Less(o.IgnoreTo)
+	return slices.DeleteFunc(deletions, func(deletion index.Deletion) bool {
+		at := deletion.At
+		if deletion.IsForStaleCopy() { // At is then the position of the shard
+			at = pos
+		}
+		return !at.Less(o.IgnoreFrom) && at.Less(o.IgnoreTo)
+	})
 }
 
 // rebuildIndex is like openShards, but durably discards the index, which can reference records that

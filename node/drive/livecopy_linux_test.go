@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"holdfast/node"
+	"holdfast/node/drive/index"
 	"holdfast/node/drive/log"
 )
 
@@ -288,7 +289,13 @@ func TestLiveCopyRestoredOverNewerDriveKeepsItsShards(t *testing.T) {
 	for n := range copiedShards { // the deletions must be in a later segment
 		put(t, f.d, copySpec(200+n), content(copySpec(200+n), 0))
 	}
+	e, _, err := f.d.index.Get(copySpec(3).Shard)
+	check(t, err)
 	f.deleteMost()
+	// Garbage collection writes such a deletion if it has copied a shard that was deleted meanwhile.
+	stale, written := index.Deletion{Shard: e.Shard, At: log.Pos{Segment: e.Origin.Segment, Offset: e.Origin.Offset + 1}}, make(chan error, 1)
+	f.d.shard.Append(kindDelete, [][]byte{encodeDeletions([]index.Deletion{stale})}, func(_ log.Pos, err error) { written <- err })
+	check(t, <-written)
 	f.d.Fail(errors.New("crash"))
 	f.d.Close()
 	copyFiles(t, f.target, f.source, "")

@@ -191,7 +191,7 @@ func (d *Drive) replay(pos log.Pos, recordKind uint8, payload []byte) error {
 	if err != nil {
 		return err
 	}
-	op.Deleted = slices.DeleteFunc(op.Deleted, d.isIgnored)
+	op.Deleted = d.withoutIgnored(op.Deleted, pos)
 	if err := d.index.Replay(op); err != nil {
 		return err
 	}
