@@ -57,6 +57,7 @@ func waitForSlowCopies(ctx context.Context, drives []*drive.Drive, slow map[int]
 // running servers, it recovers the groups meanwhile. Later damage always needs an operator.
 func (s *server) joinAndWaitReady(ctx context.Context) error {
 	st := s.core.storage
+	defer startBackground(st.preserveMissedVoters)()
 	if st.hasLiveCopy() {
 		defer startBackground(func(ctx context.Context) { s.reviver.ResumeLiveCopy(ctx, s.localDrivesIfComplete) })()
 	}

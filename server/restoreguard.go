@@ -9,6 +9,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/restoreguard"
 	"holdfast/internal/id"
+	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/meta/history"
 	"holdfast/node"
@@ -17,6 +18,9 @@ import (
 // restoreCheckTimeout is how long a standalone server waits at startup for its drives to be compared
 // with the metadata. It is long enough for a hung drive to be reported as offline.
 const restoreCheckTimeout = 5 * time.Minute
+
+// missedVoterPollInterval is how often a starting node checks for votes without all voters.
+const missedVoterPollInterval = 500 * time.Millisecond
 
 // startRestoreGuard starts to watch for drives and metadata that went back in time.
 func (s *server) startRestoreGuard() {
@@ -38,6 +42,29 @@ func (s *server) startRestoreGuard() {
 	}
 	s.restoreGuard = restoreguard.New(cfg)
 	s.onShutdown(stageRestoreGuard, startBackground(s.restoreGuard.Run))
+}
+
+// preserveMissedVoters stores the drives' evidence of votes without all voters until ctx is done. The
+// guard starts only once all groups have leaders, and the node may restart before that.
+func (s *storage) preserveMissedVoters(ctx context.Context) {
+	handled := map[id.Drive]bool{}
+	for wait.Sleep(ctx, missedVoterPollInterval) == nil {
+		for _, d := range s.listDrives() {
+			if handled[d.ID()] || !s.host.MissedVoter(d.ID()) {
+				continue
+			}
+			handled[d.ID()] = true
+			written := make(chan error, 1)
+			go func() { written <- restoreguard.PreserveMissedVoter(d) }()
+			select {
+			case err := <-written:
+				if err != nil {
+					s.cfg.Logger.Warn("cannot record that a drive has voted while another was offline", "drive", d.ID(), "error", err)
+				}
+			case <-time.After(backgroundStopTimeout): // the disk hangs
+			}
+		}
+	}
 }
 
 func (s *storage) guardedDrives() (drives []restoreguard.Drive) {

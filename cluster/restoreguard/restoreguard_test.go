@@ -24,13 +24,12 @@ var errCrashed = errors.New("crashed")
 
 // fixture is a system group and the disk of one drive.
 type fixture struct {
-	t           *testing.T
-	guard       *Guard
-	opened      chan struct{}
-	stop        func()
-	reconnects  atomic.Uint64
-	committed   atomic.Uint64
-	missedVoter atomic.Bool
+	t          *testing.T
+	guard      *Guard
+	opened     chan struct{}
+	stop       func()
+	reconnects atomic.Uint64
+	committed  atomic.Uint64
 
 	mu             sync.Mutex
 	store          *fsm.MapStore
@@ -41,7 +40,6 @@ type fixture struct {
 	older, newer   bool
 	checked        id.DataPeriod
 	checkErr       error
-	queryErr       error
 	restoredVoters int
 	recoveries     cluster.Recoveries
 }
@@ -92,15 +90,11 @@ func (f *fixture) Apply(_ context.Context, group uint32, cmd *metapb.Command) (r
 }
 
 func (f *fixture) Query(_ context.Context, group uint32, q *metapb.Query) (a *metapb.Answer, err error) {
-	f.locked(func() {
-		if err = f.queryErr; err == nil {
-			a, err = fsm.Answer(f.store, group, q)
-		}
-	})
+	f.locked(func() { a, err = fsm.Answer(f.store, group, q) })
 	return a, err
 }
 
-func (f *fixture) MissedVoter(id.Drive) bool        { return f.missedVoter.Load() }
+func (f *fixture) MissedVoter(id.Drive) bool        { return false }
 func (f *fixture) CommittedChanges(id.Drive) uint64 { return f.committed.Load() }
 
 func withFixture(t *testing.T, test func(*fixture)) {
@@ -381,12 +375,9 @@ func TestRestoredVoterIsReportedAfterRestart(t *testing.T) {
 			if f.kill(); restored {
 				f.file = snapshot
 			}
-			f.queryErr = errCrashed
-			f.missedVoter.Store(true)
-			f.start(false)
-			f.kill()
-			f.queryErr = nil
-			f.missedVoter.Store(false)
+			if err := PreserveMissedVoter(f.drive); err != nil {
+				t.Fatal(err)
+			}
 			f.start(false)
 			if f.idle(); (f.restoredVoters == 1) != restored {
 				t.Errorf("restored: %t; %d reports", restored, f.restoredVoters)

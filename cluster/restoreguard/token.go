@@ -91,3 +91,14 @@ func (f tokenFile) writeTo(d Drive) error {
 	}
 	return d.WriteStartFile(text)
 }
+
+// PreserveMissedVoter records that Replicas.MissedVoter is true for d, so that the result survives a restart.
+// It must not be called while a Guard runs.
+func PreserveMissedVoter(d Drive) error {
+	text, err := d.ReadStartFile()
+	if file := parseFile(text); err == nil && !file.MissedVoter {
+		file.MissedVoter = true
+		return file.writeTo(d)
+	}
+	return err
+}

@@ -3,7 +3,6 @@ package restoreguard
 import (
 	"cmp"
 	"context"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -151,10 +150,6 @@ func (w *watcher) update(ctx context.Context, timeout time.Duration) (err error)
 	file := parseFile(text)
 	doc, err := documents.Get(ctx, w.cfg.Metadata, collection, w.drive.ID().String())
 	if err != nil {
-		if !w.compared.Load() && !file.MissedVoter && w.cfg.Replicas.MissedVoter(w.drive.ID()) {
-			file.MissedVoter = true
-			err = errors.Join(err, file.writeTo(w.drive))
-		}
 		return err
 	}
 	recorded := string(doc.GetValue())
