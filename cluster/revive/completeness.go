@@ -14,7 +14,7 @@ func (l *LossReport) isComplete(g *LostGroup) bool {
 		return false
 	}
 	if len(l.holds) > 0 {
-		return len(l.holds) == 1 && g.Restore != nil && !g.Restore.Source.Time.Before(l.holds[0])
+		return len(l.holds) == 1 && l.allHeld && g.Restore != nil && !g.Restore.Source.Time.Before(l.holds[0])
 	}
 	return slices.ContainsFunc(l.status.Groups[g.Number].Replicas, func(r raftgroup.ReplicaStatus) bool {
 		return r.HasState() && slices.Contains(r.Voters, r.Drive)

@@ -76,8 +76,9 @@ func (l *LossReport) copyObstacle(allPresent bool) string {
 	case len(l.holds) > 1:
 		return "the drives were copied during different backup holds"
 	case len(l.holds) == 1 && slices.ContainsFunc(l.Lost, func(g LostGroup) bool {
-		// A drive keeps its Raft log only if that reaches the hold, so only a rollback can end before it.
-		return g.isRollback() && (g.Restore.Source.Kind != replica.Backup || g.Restore.Source.Time.Before(l.holds[0]))
+		// A drive keeps its Raft log only if that reaches the hold, so only a rollback can end before it,
+		// unless its source is ahead of that log.
+		return g.isRollback() && !g.Restore.Source.AheadOfLog && (g.Restore.Source.Kind != replica.Backup || g.Restore.Source.Time.Before(l.holds[0]))
 	}):
 		return "a metadata backup from the backup hold is missing or damaged, so objects can be missing"
 	}

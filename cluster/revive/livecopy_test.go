@@ -31,6 +31,11 @@ func TestOnlyCompleteLiveCopyResumesWithoutConfirmation(t *testing.T) {
 		{"held", "held", func(f *fakeCopy) { f.drives[0].HeldSince = time.Unix(20, 0) }},
 		{"two holds", "hint", func(f *fakeCopy) { f.drives[0].HeldSince, f.drives[1].HeldSince = time.Unix(20, 0), time.Unix(30, 0) }},
 		{"held, without its backup", "hint", func(f *fakeCopy) { f.drives[0].HeldSince = time.Unix(31, 0) }},
+		{"held, with a database that was copied after its log", "ahead", func(f *fakeCopy) {
+			ahead := storedCopy(replica.StoppedReplica, "ahead", 50)
+			ahead.AheadOfLog = true
+			f.drives[0].HeldSince, f.drives[0].Sources = time.Unix(20, 0), append(f.drives[0].Sources, ahead)
+		}},
 		{"another node acts", "", func(f *fakeCopy) { f.local = []id.Drive{{2}} }},
 		{"an original", "hint", func(f *fakeCopy) { f.drives[1].LiveCopy = false }},
 		{"a missing node", "hint", func(f *fakeCopy) { f.local = nil }},
@@ -65,5 +70,24 @@ func TestOnlyCompleteLiveCopyResumesWithoutConfirmation(t *testing.T) {
 				t.Errorf("%s: got %q, want %q", c.name, got, c.want)
 			}
 		})
+	}
+}
+
+func TestCopyIsCompleteOnlyIfAllDrivesWereHeld(t *testing.T) {
+	start := time.Unix(20, 0)
+	for _, second := range []time.Time{{}, start} {
+		held := storedCopy(replica.Backup, "held", 20)
+		held.Time = start
+		f := &fakeCopy{drives: []replica.DriveSources{
+			{Drive: id.Drive{1}, LiveCopy: true, HeldSince: start, Sources: []replica.Source{held}}, {Drive: id.Drive{2}, LiveCopy: true, HeldSince: second},
+		}}
+		f.status = raftgroup.Status{Groups: make([]raftgroup.GroupStatus, 1), Drives: []raftgroup.DriveStatus{{Drive: id.Drive{1}}, {Drive: id.Drive{2}}}}
+		l, err := New(Config{Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }}).FindLosses(t.Context())
+		if err != nil || len(l.Lost) != 1 {
+			t.Fatalf("FindLosses = %+v, %v", l, err)
+		}
+		if complete := l.isComplete(&l.Lost[0]); complete == second.IsZero() {
+			t.Errorf("the second drive was held since %v; complete = %t", second, complete)
+		}
 	}
 }

@@ -96,6 +96,7 @@ type LossReport struct {
 	sources  []replica.Source
 	liveCopy bool        // see IsLiveCopy
 	holds    []time.Time // the distinct starts of the holds during which drives were copied
+	allHeld  bool        // whether every drive was copied during a hold
 }
 
 // lostGroup returns the entry of a group in l.Lost, or nil if the group is not lost.

@@ -45,6 +45,7 @@ func (r *Reviver) planRestores(ctx context.Context, report *LossReport) {
 	}
 	report.Unsearched, report.sources, report.liveCopy = unsearched, sources, areLiveCopies(found)
 	report.holds = listHolds(found)
+	report.allHeld = !slices.ContainsFunc(found, func(d replica.DriveSources) bool { return d.HeldSince.IsZero() })
 	for i := range report.Lost {
 		g := &report.Lost[i]
 		plan := chooseRestore(&report.status.Groups[g.Number], g.From, sources)
