@@ -137,22 +137,30 @@ func (s *server) lifecycleStats() telemetry.Lifecycle {
 	return telemetry.Lifecycle(c.lifecycle.Stats())
 }
 
-// initMetadataBackups creates the job that backs up the metadata. A front node does not run the
-// job, and uses it only to forward requests.
-func (s *server) initMetadataBackups() (err error) {
+// initMetadataBackups creates the job that backs up the metadata, and resumes an interrupted hold. A
+// front node does not run the job, and uses it only to forward requests.
+func (s *server) initMetadataBackups(ctx context.Context) (err error) {
 	st := s.core.storage
 	s.backups, err = metabackup.New(metabackup.Config{
 		Groups: st.host, View: s.directory.View, Off: s.cfg.NoMetadataBackup, Now: time.Now, Logger: s.cfg.Logger,
 		Dial: s.dialPeer, Kept: st.host.Kept, OnHold: s.held.Store,
-		IsIntact: func(ctx context.Context) bool { return s.operator.Status(ctx).Redundancy.Full },
+		CheckObjects: func(ctx context.Context) (intact, anyLost bool) {
+			status := s.operator.Status(ctx)
+			r, lost := status.Redundancy, status.Repair.LostData
+			// Full redundancy is not required, because a dead drive must not prolong the hold.
+			return r.Full || !r.LowerBound && r.MayFail.Drives.Reads >= 0 && lost+status.Repair.UnavailableData == 0, lost > 0
+		},
 		Drive: func(driveID id.Drive) (metabackup.Drive, bool) {
 			d, _ := st.routes.Drive(driveID)
 			local, ok := d.(metabackup.Drive)
 			return local, ok
 		},
 	})
-	if err == nil && s.network != nil {
+	if err != nil {
+		return err
+	}
+	if s.network != nil {
 		s.network.backups.Attach(s.backups)
 	}
-	return err
+	return s.backups.ResumeHold(ctx)
 }

@@ -379,10 +379,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	if err := s.initMetadataBackups(); err != nil {
-		return err
-	}
-	if err := s.backups.ResumeHold(ctx); err != nil {
+	if err := s.initMetadataBackups(ctx); err != nil {
 		return err
 	}
 	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys,

@@ -33,7 +33,7 @@ Any program can then copy the data directories while clients keep writing. Copy 
 all nodes during one hold, and do not exclude *.log files, which contain object data.
 
 A hold ends early if it expires, a drive is nearly full or goes offline, or a node restarts.`,
-		"  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar /data",
+		"  holdfast admin backup run -- restic backup --exclude badger --exclude raft /data",
 		newBackupRunCmd(cli), newBackupBeginCmd(cli), newBackupEndCmd(cli), newBackupRestoreCmd(cli))
 }
 
@@ -51,11 +51,11 @@ func newBackupRunCmd(cli *session.CLI) *cobra.Command {
 input and output. This command prints only to standard error.
 
 Files still grow during a hold, and files that a restore does not need can vanish. GNU tar then exits
-with 1, and rsync with 24. Pass that number to --allow-exit. With rsync and restic, exclude the
+with 1, and rsync with 24. Pass that number to --allow-exit. Exclude the
 directories badger and raft, which a copy during a hold does not need.
 
 Exit status: 0 if the program succeeded and all nodes kept the hold throughout; 1 otherwise.`,
-		Example: `  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar /data
+		Example: `  holdfast admin backup run --allow-exit 1 -- tar -cf /backup/data.tar --exclude badger --exclude raft /data
   holdfast admin backup run --allow-exit 24 -- rsync -a --exclude badger --exclude raft /data /backup`,
 	}
 	expires := expiresFlag(cmd)
@@ -185,6 +185,9 @@ func endHold(ctx context.Context, s *session.Session, holdID string) error {
 	if err := errors.Join(err, releaseHold(ctx, s, cmp.Or(h.ID, holdID))); err != nil {
 		return err
 	}
+	if h.Interrupted {
+		return s.PrintResult(h, "The interrupted hold has ended. Any copy that it interrupted must be repeated.")
+	}
 	return s.PrintResult(h, "The hold was kept on %s. A copy of all data directories during the hold is complete as of %s.",
 		display.Plural(len(h.Drives), "drive"), display.Timestamp(h.Started))
 }
@@ -201,11 +204,12 @@ func releaseHold(ctx context.Context, s *session.Session, holdID string) error {
 func formatHold(h *metabackup.Hold, hasLosses bool) string {
 	switch {
 	case h.Interrupted && hasLosses:
-		return fmt.Sprintf("objects are unreadable, and the drives are from a backup hold. To undo all changes since %s, run `holdfast admin backup restore %s`. "+
-			"To keep them, run `holdfast admin backup end %s`. Deletions and moves are paused until %s",
-			display.Timestamp(h.Backup), plaintext.ShellWord(h.ID, "ID"), plaintext.ShellWord(h.ID, "ID"), display.Timestamp(h.Expires))
+		return fmt.Sprintf("objects are unreadable, and the drives are from a backup hold. If you have restored snapshots or copies, `holdfast admin backup restore %[2]s` undoes all changes since %[1]s. "+
+			"After a crash, or to keep the changes, run `holdfast admin backup end %[2]s`. Deletions and moves are paused until %[3]s",
+			display.Timestamp(h.Backup), plaintext.ShellWord(h.ID, "ID"), display.Timestamp(h.Expires))
 	case h.Interrupted:
-		return fmt.Sprintf("backup %s of %s was interrupted or restored; deletions and moves are paused until redundancy is full", h.ID, display.Timestamp(h.Backup))
+		return fmt.Sprintf("backup %s of %s was interrupted or restored; deletions, moves and backups are paused until all drives have been checked, "+
+			"or until you run `holdfast admin backup end %s`", h.ID, display.Timestamp(h.Backup), plaintext.ShellWord(h.ID, "ID"))
 	}
 	state := "writing its metadata backup"
 	if h.Ready {

@@ -138,7 +138,7 @@ func checkScrubComplete(st *operations.Status, started *operations.StartResult, 
 	switch r := &st.Scrub; {
 	case r.Incomplete && slices.ContainsFunc(st.Nodes, func(n operations.NodeStatus) bool { return strings.HasPrefix(n.Version, "0.2.0") }):
 		return errors.New("cannot compare shards on nodes running version 0.2.0; upgrade all nodes and run the scrub again")
-	case r.Incomplete:
+	case r.Incomplete, deep && r.UnreadObjects > 0:
 		return errors.New("scrub incomplete: a drive was unresponsive or its metadata was being repaired " +
 			`(see its node's log); run the scrub again when "holdfast admin status" shows all drives online`)
 	case len(r.Nodes) < len(started.Nodes):

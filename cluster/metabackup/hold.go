@@ -64,7 +64,8 @@ func (j *Job) BeginHold(ctx context.Context, holdID string, d time.Duration) (Ho
 		return Hold{}, kind.New(kind.InvalidArgument, "a hold must expire after 1 second to 7 days, got %s", d)
 	}
 	if other := j.callHolds(ctx, holdCall{}).latest(); other.IsActive() && other.Interrupted {
-		return Hold{}, kind.New(kind.Conflict, `an earlier backup was interrupted, and its check has not finished; see "holdfast admin status"`)
+		return Hold{}, kind.New(kind.Conflict, `an earlier backup was interrupted, and its check has not finished; see "holdfast admin status", or abandon it with "holdfast admin backup end %s"`,
+			plaintext.ShellWord(other.ID, "ID"))
 	} else if other.IsActive() && other.ID != holdID {
 		return Hold{}, kind.New(kind.Conflict, `another backup has been running since %s; wait for it, or abandon it with "holdfast admin backup end %s"`,
 			other.Started.Format(time.RFC3339), plaintext.ShellWord(other.ID, "ID"))
@@ -105,7 +106,8 @@ func (j *Job) checkBackups(ctx context.Context, since time.Time) error {
 
 // CheckHold returns an error unless a hold is ready, and all drives have kept it without interruption.
 // name is the hold's ID, or the part before its last dot. The error has kind.Conflict if the hold was
-// kept, but has already been ended.
+// kept, but has already been ended. An interrupted hold has a new ID, which no job can know, and is
+// returned without an error.
 func (j *Job) CheckHold(ctx context.Context, name string) (Hold, error) {
 	return j.callHolds(ctx, holdCall{}).check(name)
 }
@@ -114,8 +116,8 @@ func (j *Job) CheckHold(ctx context.Context, name string) (Hold, error) {
 // when it next reaches another node.
 func (j *Job) EndHold(ctx context.Context, name string) {
 	all := j.callHolds(ctx, holdCall{})
-	_, err := all.check(name)
-	j.callHolds(ctx, holdCall{ID: all.resolve(name), Kept: err == nil, End: "the hold was ended at " + j.cfg.Now().UTC().Format(time.RFC3339)})
+	h, err := all.check(name)
+	j.callHolds(ctx, holdCall{ID: all.resolve(name), Kept: err == nil && !h.Interrupted, End: "the hold was ended at " + j.cfg.Now().UTC().Format(time.RFC3339)})
 }
 
 // RestoreHold makes all drives return to the start of an interrupted hold. They go offline, and set their
@@ -127,6 +129,10 @@ func (j *Job) RestoreHold(ctx context.Context, holdID string) (Hold, error) {
 	}
 	if !h.Interrupted {
 		return Hold{}, kind.New(kind.InvalidArgument, "hold %s was not interrupted; to return to its start, restore its copy", holdID)
+	}
+	if _, anyLost := j.cfg.CheckObjects(ctx); !anyLost {
+		return Hold{}, kind.New(kind.InvalidArgument, `no object is known to be unreadable, so there is no reason to undo the changes since the start of the hold; `+
+			`to check all objects, run "holdfast admin scrub --wait"`)
 	}
 	view := j.cfg.View()
 	for d := range neededDriveIDs(view) {
@@ -223,9 +229,7 @@ func (all nodeHolds) check(name string) (Hold, error) {
 		}
 	}
 	h, err := all.verify(holdID)
-	if err == nil && h.Interrupted {
-		err = kind.New(kind.InvalidArgument, "the nodes restarted during the hold")
-	} else if err == nil && !h.Ready {
+	if err == nil && !h.Ready {
 		err = kind.New(kind.InvalidArgument, "the metadata backup at the start of the hold did not finish")
 	}
 	return h, err
@@ -247,6 +251,13 @@ func (all nodeHolds) interruption(holdID string) (reason string) {
 func (all nodeHolds) verify(holdID string) (Hold, error) {
 	if all.latest().ID == "" && !slices.ContainsFunc(all, func(h nodeHold) bool { return h.err != nil }) {
 		return Hold{}, kind.New(kind.InvalidArgument, "there is no hold: none was started, or the nodes have restarted")
+	}
+	if other := all.latest(); other.IsActive() && !slices.ContainsFunc(all, func(h nodeHold) bool { return h.ID == holdID }) {
+		cause := "check the name"
+		if other.Interrupted {
+			cause = "the nodes have restarted"
+		}
+		return Hold{}, kind.New(kind.InvalidArgument, "there is no hold %s, and the current hold is %s; %s", holdID, other.ID, cause)
 	}
 	if reason := all.interruption(holdID); reason != "" {
 		return Hold{}, kind.New(kind.InvalidArgument, "%s", reason)

@@ -11,13 +11,18 @@ import (
 	"holdfast/proto/metapb"
 )
 
-type testHold struct{ held, marked atomic.Bool }
+type testHold struct {
+	held, marked, restored atomic.Bool
+	interrupted            time.Time
+}
 
 func (h *testHold) Hold(context.Context) error { h.held.Store(true); return nil }
 func (h *testHold) Release()                   { h.held.Store(false) }
 
-func (*testHold) InterruptedHold() (time.Time, bool, bool) { return time.Time{}, false, false }
-func (*testHold) RestoreHold() error                       { return nil }
+func (h *testHold) InterruptedHold() (time.Time, bool, bool) {
+	return h.interrupted, false, h.held.Load()
+}
+func (h *testHold) RestoreHold() error { h.restored.Store(true); return nil }
 
 func (h *testHold) MarkHeld(since time.Time) error {
 	h.marked.Store(!since.IsZero())
@@ -106,4 +111,25 @@ func TestHoldExcludesOtherBackups(t *testing.T) {
 		c.after(0)
 		c.wantBackups(102, 104)
 	})
+}
+
+func TestHoldIsRestoredOnlyIfObjectsAreLost(t *testing.T) {
+	for _, lost := range []bool{false, true} {
+		withCluster(t, func(c *testCluster) {
+			c.beginHold()
+			c.wantError("the current hold is a")(c.jobs[0].CheckHold(c.Context(), "typo"))
+			for i := range c.holds {
+				c.holds[i].interrupted = c.jobs[0].hold.Load().Backup
+			}
+			for i, j := range c.jobs {
+				j.cfg.CheckObjects = func(context.Context) (bool, bool) { return false, lost }
+				c.jobs[i], _ = New(j.cfg)
+			}
+			c.wantError("restarted")(c.jobs[0].CheckHold(c.Context(), "a"))
+			_, err := c.jobs[0].RestoreHold(c.Context(), c.jobs[0].hold.Load().ID)
+			if (err == nil) != lost || c.holds[8].restored.Load() != lost {
+				c.Errorf("objects are lost: %t; RestoreHold = %v", lost, err)
+			}
+		})
+	}
 }

@@ -64,8 +64,9 @@ type Config struct {
 	Dial func(address string) grpc.ClientConnInterface
 	// OnHold, if set, is called when a hold starts or ends on this node.
 	OnHold func(held bool)
-	// IsIntact reports whether the cluster has verified that no shard is missing. Only WatchHolds calls it.
-	IsIntact func(context.Context) bool
+	// CheckObjects reports whether every object is known to be readable, and whether any is known to be lost.
+	// It is called only for an interrupted hold.
+	CheckObjects func(context.Context) (intact, anyLost bool)
 	// Off stops this node from writing, storing and deleting backups. It still reports its files.
 	Off    bool
 	Now    func() time.Time

@@ -21,7 +21,7 @@ import (
 const (
 	// holdPollInterval is how often a node checks that all nodes still keep its hold.
 	holdPollInterval = 2 * time.Second
-	// intactPollInterval is the additional delay after a call of Config.IsIntact, which queries all nodes.
+	// intactPollInterval is the additional delay after a call of Config.CheckObjects, which queries all nodes.
 	intactPollInterval = 5 * time.Second
 )
 
@@ -246,11 +246,11 @@ func (j *Job) WatchHolds(ctx context.Context) {
 
 // verifyInterrupted returns the reason why an interrupted hold is no longer needed, or "".
 func (j *Job) verifyInterrupted(ctx context.Context, all nodeHolds) string {
-	switch {
-	case !slices.ContainsFunc(all, func(h nodeHold) bool { return !h.Restored }):
+	if !slices.ContainsFunc(all, func(h nodeHold) bool { return !h.Restored }) {
 		return "the metadata has returned to the start of the hold"
-	case j.cfg.IsIntact(ctx):
-		return "the nodes restarted during the hold, and no shard is missing"
+	}
+	if intact, _ := j.cfg.CheckObjects(ctx); intact {
+		return "the nodes restarted during the hold, and every object is readable"
 	}
 	_ = wait.Sleep(ctx, intactPollInterval) // the caller checks the context
 	return ""

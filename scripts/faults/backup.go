@@ -18,6 +18,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/api/admin"
+	"holdfast/cluster/operations"
 	"holdfast/object"
 	"holdfast/scripts/faults/load"
 	"holdfast/scripts/faults/netns"
@@ -36,6 +37,7 @@ func backupTools() []backupTool {
 		{"tar", "tar --checkpoint=800 --checkpoint-action=sleep=1 -cf live.tar $EXCLUDE live", "1", "tar -xf live.tar -C drill"},
 		{"rsync", "rsync --bwlimit=5m -a --delete $EXCLUDE live/ mirror/", "24", "rsync -a mirror/ drill/live/"},
 		{"restic", "[ -d restic ] || " + restic + "init; " + restic + "--limit-upload 3000 backup $EXCLUDE live", "0", restic + "restore latest --target drill"},
+		{"whole-tar", "tar --checkpoint=800 --checkpoint-action=sleep=1 -cf live.tar live", "1", "tar -xf live.tar -C drill"},
 		// The target of this job accumulates obsolete files.
 		{"rsync-without-delete", "rsync --bwlimit=5m -a $EXCLUDE live/ archive/", "24", "rsync -a archive/ drill/live/"},
 	}
@@ -51,7 +53,7 @@ func backupMain(args []string) error {
 	fs := flag.NewFlagSet("backup", flag.ContinueOnError)
 	names := fs.String("layout", "1x1,1x6,3x2", "comma-separated layouts, as nodes x drives per node")
 	held := fs.Int("restores", 20, "total number of copies during a hold")
-	unannounced := fs.Int("unannounced", 4, "number of copies without a hold, for each layout with one node")
+	unannounced := fs.Int("unannounced", 5, "number of copies without a hold, for each layout with one node")
 	only := fs.String("tool", "", "use only the tools whose names start with this prefix")
 	fs.Uint64Var(&e.seed, "seed", uint64(time.Now().UnixNano()), "random seed, for reproducing a run")
 	fs.StringVar(&e.binary, "holdfast", "", "path of the holdfast binary (default: build from source)")
@@ -195,7 +197,31 @@ func (t *backupTest) runRound(ctx context.Context, name string, tool backupTool,
 	if err := drill.formCluster(ctx); err != nil {
 		return err
 	}
+	if held && !strings.Contains(tool.backUp, "$EXCLUDE") {
+		if err := t.returnToHold(ctx, name, drill); err != nil {
+			return err
+		}
+	}
 	return t.verify(ctx, name, drill, acknowledged, held)
+}
+
+// returnToHold follows the manual for a held copy that includes newer metadata.
+func (t *backupTest) returnToHold(ctx context.Context, name string, f *fleet) error {
+	_, _ = f.runAdmin(ctx, "scrub", "--wait", "--interval", "500ms") // fails if objects are unreadable
+	if _, err := f.runAdmin(ctx, "lost"); err == nil {
+		return nil
+	}
+	out, _ := f.runAdmin(ctx, "status", "--json") // exits with 1 because of those objects
+	var status operations.Status
+	if err := json.Unmarshal(out, &status); err != nil || !status.Backup.Hold.IsActive() {
+		return errors.Join(fmt.Errorf("objects are unreadable, but the status shows no hold: %.500s", out), err)
+	}
+	t.page.Logf("%s: objects are unreadable; returning to the start of the hold", name)
+	if _, err := f.runAdmin(ctx, "backup", "restore", status.Backup.Hold.ID); err != nil {
+		return err
+	}
+	f.killAll()
+	return f.formCluster(ctx)
 }
 
 // verify runs the checks of a restore drill, and then reads every version. Unless the store must be
