@@ -15,8 +15,8 @@
 //     that finds a holder of its own identity withdraws until it is restarted, and so does a process
 //     that a peer has replaced. Otherwise it would take over at the next restart of another node.
 //  5. A starting process tries its own --join list before it admits any other running peer.
-//  6. If a peer dials from a new IP address, the process at its advertised address must confirm the
-//     handshake, unless it does not respond. A clone that includes the memory has the same process ID.
+//  6. Unless a peer dials directly from its advertised IP address, the process at that address must
+//     confirm the handshake if it responds. A clone that includes the memory has the same process ID.
 //
 // # Format
 //
@@ -27,7 +27,7 @@
 //
 //	{"self": PROCESS, "cluster": ID or "", "started": TIME, "ready": BOOL, "withdrawn": BOOL,
 //	 "introduced": BOOL, "holders": [PROCESS, …], "nonce": STRING, "dialing": [STRING, …],
-//	 "greet_only": BOOL}
+//	 "greet_only": BOOL, "from": IP}
 //	PROCESS = {"id": STRING, "node": ID, "name": STRING, "address": "HOST:PORT", "storage": BOOL}
 //
 // A verdict is empty to accept the connection, and otherwise holds the reason for the rejection.

@@ -36,6 +36,8 @@ type Greeting struct {
 	Holders    []Process `json:"holders"`
 	// GreetOnly is set by a dialer that closes the connection after the handshake.
 	GreetOnly bool `json:"greet_only,omitempty"`
+	// From is the local IP address of the dialer's socket. It differs from the source behind NAT.
+	From string `json:"from,omitempty"`
 	// Nonce identifies the handshake, and is set only by the dialer. Dialing lists the nonces of the
 	// process's handshakes in progress.
 	Nonce   string   `json:"nonce,omitempty"`

@@ -185,6 +185,20 @@ func TestCloneWithSameProcessIDIsRejected(t *testing.T) {
 	})
 }
 
+func TestCloneBehindNATOfOriginalIsRejected(t *testing.T) {
+	for _, source := range []string{"192.0.2.1", "b"} { // the second is also the advertised host
+		n := network{}
+		a, clone, original := n.start(t, "a1"), n.start(t, "b:1"), n.start(t, "b:1")
+		join(t, original, a, nil)
+		for _, r := range []*Roster{original, clone, original} {
+			r.SetReady()
+			if err := dialFrom(t, r, a, source, false); errors.Is(err, ErrCopy) != (r == clone) {
+				t.Errorf("from %s: the dialer is the clone: %t; got %v", source, r == clone, err)
+			}
+		}
+	}
+}
+
 func TestAbandonedHandshakeDoesNotMakePeerAClone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := network{}

@@ -47,10 +47,11 @@ func (r *Roster) source(h Handshake) *source {
 }
 
 // checkSource returns an error if the peer may be a clone that includes the memory, and thus the
-// process ID, of a running process. A peer that is not ready may not respond to probes yet.
+// process ID, of a running process. Every handshake through NAT is checked, because a clone can share
+// the source with the original. A peer that is not ready may not respond to probes yet.
 func (r *Roster) checkSource(ctx context.Context, h Handshake) error {
 	peer := h.Peer.Self
-	if host, _, _ := net.SplitHostPort(peer.Address); !peer.Storage || h.Source == host {
+	if host, _, _ := net.SplitHostPort(peer.Address); !peer.Storage || h.Source == host && h.Peer.From == host {
 		return nil
 	}
 	r.mu.Lock()
@@ -60,10 +61,10 @@ func (r *Roster) checkSource(ctx context.Context, h Handshake) error {
 	known := *r.source(h)
 	r.mu.Unlock()
 	if !known.hasClone() {
-		if known.confirmed || time.Since(known.admittedAt) < failedProbeTTL {
+		if time.Since(known.admittedAt) < failedProbeTTL {
 			return nil
 		}
-		if !known.admittedAt.IsZero() {
+		if known.confirmed || !known.admittedAt.IsZero() {
 			var cancel context.CancelFunc
 			ctx, cancel = context.WithTimeout(ctx, reprobeTimeout)
 			defer cancel()

@@ -62,6 +62,7 @@ func (c *creds) exchangeRosters(ctx context.Context, info authInfo) error {
 		h.Own.Nonce, done = cfg.Roster.StartDial()
 		defer done()
 		h.Own.GreetOnly = c.greetOnly
+		h.Own.From, _, _ = net.SplitHostPort(info.conn.LocalAddr().String())
 	}
 	if err := c.serverFirst(func() error {
 		h.Own.Introduced = !h.Inbound && cfg.Roster.Introduces(c.dialed, h.Peer.Self)
