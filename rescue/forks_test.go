@@ -123,6 +123,7 @@ func TestForkWithinTermIsSavedSeparately(t *testing.T) {
 		"winner has truncated its log":                 {winner: forkSide{30, 30, early}, offline: forkSide{0, 20, late}},
 		"loser has truncated the reported entry":       {winner: forkSide{0, 10, early}, offline: forkSide{5, 20, late}},
 		"both have truncated their logs":               {winner: forkSide{10, 10, late}, offline: forkSide{20, 20, early}},
+		"only the start tokens show the fork":          {winner: forkSide{30, 30, late}, offline: forkSide{0, 20, early}, withoutKept: true},
 		"only the logs show the fork":                  {winner: forkSide{0, 10, late}, offline: forkSide{0, 20, early}, withoutKept: true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -47,9 +47,10 @@ type metadata struct {
 }
 
 func readMetadata(drives []*disk.Drive) (*metadata, error) {
-	replicas := map[uint32][]*disk.Replica{}
+	replicas, onDrive := map[uint32][]*disk.Replica{}, map[*disk.Drive][]*disk.Replica{}
 	for _, d := range drives {
-		for _, r := range d.Replicas() {
+		onDrive[d] = d.Replicas()
+		for _, r := range onDrive[d] {
 			replicas[r.Group] = append(replicas[r.Group], r)
 		}
 	}
@@ -66,6 +67,12 @@ func readMetadata(drives []*disk.Drive) (*metadata, error) {
 	m := &metadata{}
 	if err := m.readSystems(replicas[systemGroup]); err != nil {
 		return nil, err
+	}
+	for d, all := range onDrive {
+		lacks := !d.HasStartToken(m.system.StartToken(d.ID.String()))
+		for _, r := range all {
+			r.LacksStartToken = lacks
+		}
 	}
 	last := m.system.Cluster.GetGroups()
 	for _, r := range unknown { // any key identifies the group

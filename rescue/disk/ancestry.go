@@ -35,7 +35,7 @@ func (r *Replica) RelationTo(later *Replica) Relation {
 	switch {
 	case later.excludes(tip) || r.conflictsWith(later):
 		return Diverged
-	case r.InForkedTerm && !later.hasLastCommandOf(r):
+	case (r.InForkedTerm || r.mayHaveForkedFrom(later)) && !later.hasLastCommandOf(r):
 		return Ambiguous
 	case later.hasEntry(tip), later.wasRolledBackTo(r):
 		return Ancestor

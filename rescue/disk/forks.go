@@ -1,10 +1,16 @@
 package disk
 
 import (
+	"encoding/json"
+	"path/filepath"
 	"slices"
 
+	"holdfast/internal/vfs"
 	"holdfast/meta/history"
 )
+
+// maxStartFileBytes is the maximum size of a drive's start file.
+const maxStartFileBytes = 4 << 10
 
 // MarkForks marks the copies of one group that are affected by a fork within one term, which results
 // from a snapshot that included a leader's memory. In such a term, a log position no longer identifies
@@ -27,6 +33,24 @@ func MarkForks(all []*Replica) {
 			r.InForkedTerm, r.LastChangeMs = true, max(r.appliedMs, r.lastChange().UnixMilli())
 		}
 	}
+}
+
+// HasStartToken reports whether the start file of the drive is consistent with the recorded token.
+func (d *Drive) HasStartToken(recorded string) bool {
+	var file struct {
+		Last string   `json:"last"`
+		Next []string `json:"next"`
+	}
+	b, err := vfs.ReadFile(d.fs, filepath.Join(d.Path, "start.json"), maxStartFileBytes)
+	return err == nil && json.Unmarshal(b, &file) == nil && (recorded == file.Last || slices.Contains(file.Next, recorded))
+}
+
+// mayHaveForkedFrom reports whether r and later can be on different sides of a fork within one term that
+// no log shows. A drive that was merely offline still has its recorded token.
+func (r *Replica) mayHaveForkedFrom(later *Replica) bool {
+	tip := r.Tip()
+	endsTerm := slices.ContainsFunc(later.spans, func(h history.History) bool { return slices.Contains(h.Ends, tip) })
+	return r.Origin == Live && r.LacksStartToken != later.LacksStartToken && history.IsRandomTerm(tip.Term) && !endsTerm
 }
 
 // markLosers marks the copies whose logs show that they are on the losing side of f.

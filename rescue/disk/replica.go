@@ -69,6 +69,8 @@ type Replica struct {
 	Applied uint64
 	// RaftID identifies the replica within its group.
 	RaftID uint64
+	// LacksStartToken is set by the caller if Drive.HasStartToken is false for the current history.
+	LacksStartToken bool
 	// InForkedTerm is set by MarkForks if the replica ends in a term that has forked. LastChangeMs is then
 	// the time of its last change, if known.
 	InForkedTerm bool

@@ -11,11 +11,12 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// Names of the document collections that a rescue needs. One holds the master keys of the built-in
-// KMS, and the other holds the root key.
+// Names of the document collections that a rescue needs. They hold the master keys of the built-in KMS,
+// the root key, and the start token of each drive.
 const (
-	masterKeys = "master-keys"
-	keyring    = "keyring"
+	masterKeys  = "master-keys"
+	keyring     = "keyring"
+	startTokens = "drive-starts"
 )
 
 // System holds the parts of the system group that a rescue needs. It is small enough to be kept
@@ -46,6 +47,7 @@ func NewSystem(r Records) (*System, error) {
 		{[]byte{tableCluster}, func() proto.Message { return &metapb.Cluster{} }, func(m proto.Message) { s.Cluster = m.(*metapb.Cluster) }},
 		{recordKey(tableDocument, []byte(masterKeys), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.addDocument},
 		{recordKey(tableDocument, []byte(keyring), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.addDocument},
+		{recordKey(tableDocument, []byte(startTokens), []byte{0}), func() proto.Message { return &metapb.Document{} }, s.addDocument},
 	} {
 		err := r.Walk(t.prefix, func(_, value []byte) error {
 			if m := t.into(); len(value) > 0 && proto.Unmarshal(value, m) == nil { // skip corrupt records
@@ -92,6 +94,11 @@ func (s *System) MasterKeys() (keys [][]byte) {
 
 // Keyring returns the encrypted root key in the format of keyring.json, or nil if there is none.
 func (s *System) Keyring() []byte { return s.documents[keyring+"/record"].GetValue() }
+
+// StartToken returns the recorded token of the drive with the given ID, or "" if there is none.
+func (s *System) StartToken(drive string) string {
+	return string(s.documents[startTokens+"/"+drive].GetValue())
+}
 
 // Apply replays the command at the given log index. A command that the server would have rejected
 // has no effect.
@@ -178,7 +185,7 @@ func (s *System) updateBucket(index uint64, op *metapb.UpdateBucket) {
 func (s *System) putDocuments(index uint64, changes []*metapb.DocumentChange) {
 	for _, c := range changes {
 		old := s.documents[c.Collection+"/"+c.Name]
-		if c.Collection != masterKeys && c.Collection != keyring ||
+		if c.Collection != masterKeys && c.Collection != keyring && c.Collection != startTokens ||
 			c.IfAbsent && old != nil || c.IfPresent && old == nil || c.IfRevision != 0 && old.GetRevision() != c.IfRevision {
 			return
 		}
