@@ -34,7 +34,7 @@ all nodes during one hold, and do not exclude *.log files, which contain object 
 
 A hold ends early if it expires, a drive is nearly full or goes offline, or a node restarts.`,
 		"  holdfast admin backup run -- restic backup --exclude badger --exclude raft /data",
-		newBackupRunCmd(cli), newBackupBeginCmd(cli), newBackupEndCmd(cli), newBackupRestoreCmd(cli))
+		newBackupRunCmd(cli), newBackupBeginCmd(cli), newBackupEndCmd(cli), newBackupRevertCmd(cli))
 }
 
 func expiresFlag(cmd *cobra.Command) *time.Duration {
@@ -138,16 +138,16 @@ Exit status: 0 if all nodes kept the hold until now; 1 otherwise.`,
 	})
 }
 
-func newBackupRestoreCmd(cli *session.CLI) *cobra.Command {
+func newBackupRevertCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
-		Use:   "restore ID",
+		Use:   "revert ID",
 		Short: "Return restored snapshots or copies to the start of their hold",
 		Long: `Use this command if objects are unreadable after you restored disk snapshots or copies from a hold.
 "holdfast admin status" then shows the ID.
 
 ALL CHANGES SINCE THE START OF THE HOLD ARE UNDONE. The drives go offline until you restart all
 nodes. Their newer metadata is kept in ".damaged" directories.`,
-		Example: "  holdfast admin backup restore 20261224-020000",
+		Example: "  holdfast admin backup revert 20261224-020000",
 	}, func(ctx context.Context, s *session.Session, args []string) error {
 		h, err := admin.RestoreHold.Call(ctx, s.Client, admin.HoldID{ID: args[0]})
 		if err != nil {
@@ -204,7 +204,7 @@ func releaseHold(ctx context.Context, s *session.Session, holdID string) error {
 func formatHold(h *metabackup.Hold, hasLosses bool) string {
 	switch {
 	case h.Interrupted && hasLosses:
-		return fmt.Sprintf("objects are unreadable, and the drives are from a backup hold. If you have restored snapshots or copies, `holdfast admin backup restore %[2]s` undoes all changes since %[1]s. "+
+		return fmt.Sprintf("objects are unreadable, and the drives are from a backup hold. If you have restored snapshots or copies, `holdfast admin backup revert %[2]s` undoes all changes since %[1]s. "+
 			"After a crash, or to keep the changes, run `holdfast admin backup end %[2]s`. Deletions and moves are paused until %[3]s",
 			display.Timestamp(h.Backup), plaintext.ShellWord(h.ID, "ID"), display.Timestamp(h.Expires))
 	case h.Interrupted:

@@ -272,7 +272,7 @@ revive
 metadata backup
 backup begin nightly
 backup end nightly
-!backup restore nightly
+!backup revert nightly
 jobs
 !ldap check ann
 drive list

@@ -217,7 +217,7 @@ func (t *backupTest) returnToHold(ctx context.Context, name string, f *fleet) er
 		return errors.Join(fmt.Errorf("objects are unreadable, but the status shows no hold: %.500s", out), err)
 	}
 	t.page.Logf("%s: objects are unreadable; returning to the start of the hold", name)
-	if _, err := f.runAdmin(ctx, "backup", "restore", status.Backup.Hold.ID); err != nil {
+	if _, err := f.runAdmin(ctx, "backup", "revert", status.Backup.Hold.ID); err != nil {
 		return err
 	}
 	f.killAll()
