@@ -36,7 +36,7 @@ func TestBackupSucceedsOnlyIfProgramAndHoldDo(t *testing.T) {
 	want(0, server.Config.Data[0], "backup", "begin", "nightly")
 	want(1, "another backup", "backup", "run", "true")
 	want(0, "restores the state of", "status")
-	want(1, "has no hold weekly", "backup", "end", "weekly")
+	want(1, "there is no hold weekly", "backup", "end", "weekly")
 	if status, _, _ := runAdmin(t, "backup", "end"); status == 0 {
 		t.Error("a hold was confirmed without its name")
 	}
