@@ -48,7 +48,8 @@ func (s *server) startRestoreGuard() {
 // guard starts only once all groups have leaders, and the node may restart before that.
 func (s *storage) preserveMissedVoters(ctx context.Context) {
 	handled := map[id.Drive]bool{}
-	for wait.Sleep(ctx, missedVoterPollInterval) == nil {
+	for running := true; running; {
+		running = wait.Sleep(ctx, missedVoterPollInterval) == nil // the last vote directly precedes the cancellation
 		for _, d := range s.listDrives() {
 			if handled[d.ID()] || !s.host.MissedVoter(d.ID()) {
 				continue

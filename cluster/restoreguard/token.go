@@ -93,7 +93,7 @@ func (f tokenFile) writeTo(d Drive) error {
 }
 
 // PreserveMissedVoter records that Replicas.MissedVoter is true for d, so that the result survives a restart.
-// It must not be called while a Guard runs.
+// Other packages must not call it while a Guard runs.
 func PreserveMissedVoter(d Drive) error {
 	text, err := d.ReadStartFile()
 	if file := parseFile(text); err == nil && !file.MissedVoter {

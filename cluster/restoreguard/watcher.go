@@ -3,6 +3,7 @@ package restoreguard
 import (
 	"cmp"
 	"context"
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -150,6 +151,9 @@ func (w *watcher) update(ctx context.Context, timeout time.Duration) (err error)
 	file := parseFile(text)
 	doc, err := documents.Get(ctx, w.cfg.Metadata, collection, w.drive.ID().String())
 	if err != nil {
+		if !w.compared.Load() && w.cfg.Replicas.MissedVoter(w.drive.ID()) {
+			err = errors.Join(err, PreserveMissedVoter(w.drive))
+		}
 		return err
 	}
 	recorded := string(doc.GetValue())
