@@ -2,6 +2,7 @@ package server
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/lifecycle"
 	"holdfast/cluster/metabackup"
+	"holdfast/cluster/operations"
 	"holdfast/cluster/rebalance"
 	"holdfast/cluster/repair"
 	"holdfast/cluster/replicaplan"
@@ -147,8 +149,10 @@ func (s *server) initMetadataBackups(ctx context.Context) (err error) {
 		CheckObjects: func(ctx context.Context) (intact, anyLost bool) {
 			status := s.operator.Status(ctx)
 			r, lost := status.Redundancy, status.Repair.LostData
-			// Full redundancy is not required, because a dead drive must not prolong the hold.
-			return r.Full || !r.LowerBound && r.MayFail.Drives.Reads >= 0 && lost+status.Repair.UnavailableData == 0, lost > 0
+			// Full redundancy is not required, because a dead drive must not prolong the hold. Every node
+			// must respond, because each counts only the losses in its own groups.
+			silent := slices.ContainsFunc(status.Nodes, func(n operations.NodeStatus) bool { return n.Drives > 0 && !n.Responded })
+			return r.Full || !silent && !r.LowerBound && r.MayFail.Drives.Reads >= 0 && lost+status.Repair.UnavailableData == 0, lost > 0
 		},
 		Drive: func(driveID id.Drive) (metabackup.Drive, bool) {
 			d, _ := st.routes.Drive(driveID)

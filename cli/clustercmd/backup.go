@@ -131,7 +131,8 @@ func newBackupEndCmd(cli *session.CLI) *cobra.Command {
 		Long: `Ends the hold of the job with this name. If runs of the job can overlap, pass the ID that
 "holdfast admin backup begin" printed instead.
 
-Exit status: 0 if all nodes kept the hold until now; 1 otherwise.`,
+Exit status: 0 if all nodes kept the hold until now, or if the argument is the new ID that the status
+shows for an interrupted hold; 1 otherwise.`,
 		Example: "  holdfast admin backup end nightly",
 	}, func(ctx context.Context, s *session.Session, args []string) error {
 		return endHold(ctx, s, args[0])
