@@ -38,7 +38,7 @@ func callAdmin(t *testing.T, r *servertest.Server, method, path string) []byte {
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode >= 300 {
-		t.Fatalf("%s %s: %s, %v", method, path, resp.Status, err)
+		t.Fatalf("%s %s: %s, %s, %v", method, path, resp.Status, body, err)
 	}
 	return body
 }

@@ -391,16 +391,27 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	return r.startRestore(ctx, current)
 }
 
-// findConfirmedLosses is like FindLosses, but repeats the query for a few seconds while the report does
-// not match code, because a busy node can miss one query.
+// maxConfirmQueries is the number of reports that must contradict a code before it is rejected. It is not a
+// duration, because a single report can take as long as a drive's search.
+const maxConfirmQueries = 10
+
+// findConfirmedLosses is like FindLosses, but repeats the query while the report does not match code,
+// because a busy node or drive can miss several queries.
 func (r *Reviver) findConfirmedLosses(ctx context.Context, code string) (*LossReport, error) {
-	for end := time.Now().Add(electionTimeout / 2); ; {
+	for queries := 1; ; queries++ {
 		l, err := r.FindLosses(ctx)
-		if err != nil || l.Restoring || l.Code == "" || code == l.Code || code == l.SetAsideCode || time.Now().After(end) || wait.Sleep(ctx, pollInterval) != nil {
+		switch {
+		case err != nil || l.Restoring || l.Code == "" || code == l.Code || code == l.SetAsideCode:
 			return l, err
+		case queries >= maxConfirmQueries && len(l.Unsearched) > 0:
+			return nil, errUnsearched
+		case queries >= maxConfirmQueries || wait.Sleep(ctx, pollInterval) != nil:
+			return l, ctx.Err()
 		}
 	}
 }
+
+var errUnsearched = kind.New(kind.Unavailable, "some drives are still being searched for copies of the metadata; repeat the command")
 
 var errOldNodes = kind.New(kind.InvalidArgument, "some nodes run release 0.5.0 or older, which cannot read the record of a recovery; upgrade all surviving nodes first")
 
