@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"holdfast/cluster/placement"
+	"holdfast/erasure"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
 	"holdfast/node"
@@ -21,6 +22,34 @@ type Placer struct {
 	Drives Drives
 	// Directory provides the drives of a cluster.
 	Directory *Directory
+
+	avoid []id.Drive
+}
+
+// PlaceAvoiding chooses a scheme and drives for data as if the failed drives were offline, together with
+// the other drives of their nodes unless these are local. It requires a Directory.
+func (p Placer) PlaceAvoiding(data id.Data, length int64, failed []id.Drive) (scheme erasure.Scheme, chosen, spares []id.Drive) {
+	p.avoid = failed
+	scheme = p.SchemeFor(length)
+	chosen, spares = p.Place(data, scheme.Shards())
+	return scheme, chosen, spares
+}
+
+// candidates returns the candidates of p.Directory.
+func (p Placer) candidates() []placement.Candidate {
+	all := p.Directory.candidates()
+	if len(p.avoid) > 0 {
+		all = slices.Clone(all)
+	}
+	for _, failed := range p.avoid {
+		d := p.Directory.View().findDrive(failed)
+		for i := range all {
+			if all[i].ID == failed || d != nil && !d.Local && all[i].Node == d.Node {
+				all[i].Healthy = false
+			}
+		}
+	}
+	return all
 }
 
 // Place chooses n drives for the shards of the given data and returns them in shard order. It also
@@ -28,7 +57,7 @@ type Placer struct {
 // chosen are zero.
 func (p Placer) Place(data id.Data, n int) (chosen, spares []id.Drive) {
 	if p.Directory != nil {
-		candidates, view := p.Directory.candidates(), p.Directory.View()
+		candidates, view := p.candidates(), p.Directory.View()
 		if n == 1 {
 			candidates = view.UnprotectedCandidates(candidates)
 		}

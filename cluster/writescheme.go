@@ -17,7 +17,7 @@ func (v *View) SchemePolicy() erasure.Policy {
 
 // SchemeFor returns the scheme for new data of the given length in bytes. It requires a Directory.
 func (p Placer) SchemeFor(length int64) erasure.Scheme {
-	return p.Directory.View().writeScheme(p.Directory.candidates(), length)
+	return p.Directory.View().writeScheme(p.candidates(), length)
 }
 
 // writeScheme returns the scheme for new data. If too few drives are online for the write quorum of

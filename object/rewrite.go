@@ -35,7 +35,7 @@ func (dw *dataWriter) rewriteShards(ctx context.Context, w *partWriter, partial 
 		if err != nil {
 			return fanout.PutSpec{}, nil, err
 		}
-		spec := dw.newPutSpec(data, w.length)
+		spec := dw.newRewriteSpec(data, w.length, partial.Failed)
 		drives, end, err := dw.copyShards(ctx, partial.Ref, spec)
 		if err == nil {
 			w.src.end = end // the commit deadline applies to the new shards
@@ -55,6 +55,19 @@ func (dw *dataWriter) rewriteShards(ctx context.Context, w *partWriter, partial 
 			return spec, nil, kind.Wrap(kind.Canceled, err, "object: rewrite %s", partial.Ref.Data)
 		}
 	}
+}
+
+// newRewriteSpec is like newPutSpec, but avoids the failed drives if enough others remain. The placer
+// needs seconds to learn of a failure, and does not learn of one that affects only this transfer.
+func (dw *dataWriter) newRewriteSpec(data id.Data, length int64, failed []id.Drive) fanout.PutSpec {
+	if dw.cfg.PlaceAvoiding != nil {
+		spec := fanout.PutSpec{Data: data, Length: length}
+		spec.Scheme, spec.Drives, spec.Spares = dw.cfg.PlaceAvoiding(data, length, failed)
+		if spec.Margin, spec.BlockLen = min(1, spec.Scheme.M), dw.cfg.Shards.BlockLen(spec.Scheme); hasQuorum(spec) {
+			return spec
+		}
+	}
+	return dw.newPutSpec(data, length)
 }
 
 // copyShards writes the data of from as spec describes. It also returns the time at which it read

@@ -2,6 +2,7 @@ package fanout
 
 import (
 	"context"
+	"slices"
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -14,6 +15,8 @@ import (
 type PartialError struct {
 	// Ref locates the shards that were stored.
 	Ref Ref
+	// Failed lists the drives that were chosen for the other shards.
+	Failed []id.Drive
 
 	op    *putOp
 	cause error
@@ -44,7 +47,10 @@ func (p *putOp) canKeepPartial(live int) bool {
 // partialError returns the error for a write whose remaining shards are durable but are fewer than
 // the quorum. The caller must hold p.mu.
 func (p *putOp) partialError() error {
-	return &PartialError{Ref: Ref{Data: p.spec.Data, Layout: p.layout, Drives: p.committedDrives()}, op: p, cause: p.quorumError()}
+	stored := p.committedDrives()
+	tried := slices.Concat(p.spec.Drives, p.spec.Spares[:len(p.spec.Spares)-len(p.spares)])
+	failed := slices.DeleteFunc(tried, func(d id.Drive) bool { return d.IsZero() || slices.Contains(stored, d) })
+	return &PartialError{Ref: Ref{Data: p.spec.Data, Layout: p.layout, Drives: stored}, Failed: failed, op: p, cause: p.quorumError()}
 }
 
 // committedDrives returns the drive of each durable shard, and a zero ID for every other shard. The
