@@ -18,6 +18,7 @@ import (
 	"holdfast/node"
 	"holdfast/node/client"
 	"holdfast/proto/metapb"
+	"holdfast/proto/nodepb"
 )
 
 // RemoteDrive is a drive on another node. Its Status method returns the value last passed to
@@ -38,6 +39,8 @@ type Gossip interface {
 	Changed() <-chan struct{}
 	// NotifyLayoutChanged announces a layout change to the other nodes.
 	NotifyLayoutChanged()
+	// SendBeacons sends a UDP packet to each node, which updates its Member.LastBeacon.
+	SendBeacons()
 }
 
 // DirectoryConfig configures a Directory.
@@ -53,6 +56,8 @@ type DirectoryConfig struct {
 	Gossip Gossip
 	// Poll fetches the status of the node at the given address, including its drives.
 	Poll func(ctx context.Context, address string) (client.Report, error)
+	// Paths, if not nil, lets the Directory work around broken links.
+	Paths Paths
 	// Remote returns a client for a drive on the node at address.
 	Remote func(address string, drive id.Drive) RemoteDrive
 	// Now returns the current time. It defaults to time.Now.
@@ -84,6 +89,8 @@ const (
 	maxPollsPerSecond = 50
 	// maxDrivesPerNode is the maximum number of drives accepted from one poll response.
 	maxDrivesPerNode = 1024
+	// maxQueuedEvents is the maximum number of failures, and of link reports, that await processing.
+	maxQueuedEvents = 256
 	// watchTimeout is the timeout for one read of the layout. A read that fails during an election
 	// is retried at the next interval.
 	watchTimeout = 5 * time.Second
@@ -117,6 +124,8 @@ type Directory struct {
 	latest        atomic.Pointer[snapshot]
 	refreshLayout chan struct{} // capacity 1; requests a read of the layout
 	wake          chan struct{} // capacity 1; requests a new snapshot
+	failures      chan string   // see ReportFailure
+	reports       chan *nodepb.Links
 
 	mu    sync.Mutex
 	local []node.Drive
@@ -131,6 +140,7 @@ type snapshot struct {
 	address     map[id.Drive]string  // node address for each remote drive
 	remoteOwner map[id.Drive]id.Node // drives reported by other live nodes
 	peers       []wire.Node
+	links       *nodepb.Links // this node's own report
 	clocks      []clockSample // clocks of the other reachable nodes
 	changed     chan struct{} // closed when a later snapshot differs in more than free space
 }
@@ -152,7 +162,8 @@ func NewDirectory(cfg DirectoryConfig, localDrives ...node.Drive) (*Directory, e
 	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
-	d := &Directory{cfg: cfg, local: localDrives, refreshLayout: make(chan struct{}, 1), wake: make(chan struct{}, 1)}
+	d := &Directory{cfg: cfg, local: localDrives, refreshLayout: make(chan struct{}, 1), wake: make(chan struct{}, 1),
+		failures: make(chan string, maxQueuedEvents), reports: make(chan *nodepb.Links, maxQueuedEvents)}
 	for _, drive := range localDrives {
 		cfg.Routes.Add(drive)
 	}
@@ -238,6 +249,7 @@ func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
 // Run keeps the View up to date until ctx is done.
 func (d *Directory) Run(ctx context.Context, metadata Metadata) {
 	s := &directoryState{d: d, started: d.cfg.Now(), routed: map[id.Drive]route{}, previous: d.latest.Load(), nodes: map[id.Node]*polledNode{},
-		last: map[id.Drive]node.Status{}, pollResults: make(chan pollResult), layouts: make(chan *metapb.ClusterLayout), slots: make(chan struct{}, maxConcurrentPolls)}
+		last: map[id.Drive]node.Status{}, pollResults: make(chan pollResult), layouts: make(chan *metapb.ClusterLayout), slots: make(chan struct{}, maxConcurrentPolls),
+		paths: map[string]*pathState{}, pathResults: make(chan pathResult), reports: map[id.Node]linkReport{}}
 	s.run(ctx, metadata)
 }

@@ -10,6 +10,12 @@
 // seconds. Each node has a Directory, which keeps the View up to date and maintains the routes to
 // the drives.
 //
+// A link is the network between two nodes. Each poll and its response carry the broken links of the
+// sender, so every View has the links of the whole cluster. A path is the way in which this node
+// connects to another one: directly, with small packets, or through a relay. A failed poll, connection
+// or transfer starts a search for a path that works. All calls use the path, so the layers above see a
+// node that is either reachable or not.
+//
 // # Invariants
 //
 //  1. A published View is immutable, so it can be used without a lock.
@@ -21,4 +27,5 @@
 //     without a poll.
 //  4. Routes to drives do not depend on the layout. The layout is stored in a Raft group, and a
 //     cluster that has just started needs the routes to elect that group's leader.
+//  5. A path is abandoned only if another one works, and a relay never uses another relay.
 package cluster

@@ -183,6 +183,8 @@ func (g *fakeGossip) Changed() <-chan struct{} {
 	return g.changed
 }
 
+func (g *fakeGossip) SendBeacons() {}
+
 func (g *fakeGossip) NotifyLayoutChanged() { g.update(func() { g.nudges++ }) }
 
 func (g *fakeGossip) poll(ctx context.Context, address string) (client.Report, error) {

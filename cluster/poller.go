@@ -25,7 +25,12 @@ type directoryState struct {
 	routed   map[id.Drive]route
 	previous *snapshot
 
+	paths            map[string]*pathState // by address
+	reports          map[id.Node]linkReport
+	unreachableSince map[nodePair]time.Time // when each running node was first reported as unreachable
+
 	pollResults chan pollResult
+	pathResults chan pathResult
 	layouts     chan *metapb.ClusterLayout
 	slots       chan struct{} // limits concurrent polls
 	workers     sync.WaitGroup
@@ -33,12 +38,12 @@ type directoryState struct {
 
 // polledNode holds the polling state of a storage node.
 type polledNode struct {
-	address         string
-	gossipAlive     bool // gossip considers the node alive
-	polling         bool // a regular poll is in flight
-	confirmingDeath bool // an urgent poll is in flight because gossip declared the node dead
-	unreachable     bool // the last poll failed
-	removed         bool // the node is no longer a poll target
+	address     string
+	gossipAlive bool // gossip considers the node alive
+	polling     bool // a regular poll is in flight
+	confirming  bool // an urgent poll is in flight, because gossip declared the node dead or its path changed
+	unreachable bool // the last poll failed
+	removed     bool // the node is no longer a poll target
 	client.Report
 	lastResponse time.Time // time of the last successful poll
 	nextPoll     time.Time // earliest time of the next poll
@@ -49,6 +54,7 @@ type pollResult struct {
 	node    id.Node
 	address string
 	urgent  bool
+	started time.Time // of the last attempt
 	client.Report
 	err error
 }
@@ -85,13 +91,21 @@ func (s *directoryState) run(ctx context.Context, metadata Metadata) {
 			s.publish()
 		case a := <-s.pollResults:
 			s.handlePollResult(a)
+		case address := <-s.d.failures:
+			s.searchPath(ctx, address)
+		case result := <-s.pathResults:
+			s.handlePathResult(ctx, result)
+		case links := <-s.d.reports:
+			s.recordLinks(links)
 		case <-s.d.wake:
 			s.publish()
 		case <-tick.C:
 			tick.Reset(wait.NextTick(s.currentPollInterval()))
 			if g := s.d.cfg.Gossip; g != nil {
 				s.members = g.Members() // a connection can admit a member without a gossip event
+				g.SendBeacons()
 			}
+			s.testDirectPaths(ctx)
 			s.pollNodes(ctx)
 			s.publish()
 		}
@@ -121,8 +135,8 @@ func (s *directoryState) pollNodes(ctx context.Context) {
 			p.address, p.nextPoll = t.address, now
 		}
 		switch lost := p.gossipAlive && !t.gossipAlive; {
-		case lost && !p.unreachable && !p.confirmingDeath:
-			p.confirmingDeath = true
+		case lost && !p.unreachable && !p.confirming:
+			p.confirming = true
 			s.startPoll(ctx, pollResult{node: n, address: p.address, urgent: true}, 1, pollTimeout/2)
 		case t.gossipAlive && !p.gossipAlive:
 			p.nextPoll = now
@@ -142,7 +156,7 @@ func (s *directoryState) pollNodes(ctx context.Context) {
 		if _, ok := targets[n]; ok {
 			continue
 		}
-		if p.removed, p.unreachable = true, true; !p.polling && !p.confirmingDeath {
+		if p.removed, p.unreachable = true, true; !p.polling && !p.confirming {
 			delete(s.nodes, n) // s.last keeps the last status of its drives
 		}
 	}
@@ -207,8 +221,11 @@ func (s *directoryState) startPoll(ctx context.Context, result pollResult, maxAt
 		defer func() { <-s.slots }()
 		for try := 1; ; try++ {
 			inner, cancel := context.WithTimeout(ctx, timeout)
+			result.started = s.d.cfg.Now()
 			result.Report, result.err = s.d.cfg.Poll(inner, result.address)
-			cancel()
+			if cancel(); result.err != nil {
+				s.d.ReportFailure(result.address)
+			}
 			if result.err == nil || try == maxAttempts {
 				break
 			}
@@ -233,7 +250,7 @@ func (s *directoryState) handlePollResult(result pollResult) {
 	}
 	now := s.d.cfg.Now()
 	if result.urgent {
-		p.confirmingDeath = false
+		p.confirming = false
 	} else {
 		p.polling = false
 		// Poll again on the next tick, unless the poll failed and gossip also considers the node
@@ -243,8 +260,8 @@ func (s *directoryState) handlePollResult(result pollResult) {
 		}
 	}
 	// Ignore the result if it is stale. That is the case if, during the poll, the node was removed,
-	// changed its address or recovered.
-	if p.removed || p.address != result.address || result.err != nil && result.urgent && p.gossipAlive {
+	// changed its address or path, or recovered.
+	if p.removed || p.address != result.address || result.err != nil && (result.urgent && p.gossipAlive || s.hasSwitchedPath(p.address, result.started)) {
 		return
 	}
 	if result.err != nil {
@@ -263,6 +280,7 @@ func (s *directoryState) handlePollResult(result pollResult) {
 	}
 	changed := p.unreachable || p.lastResponse.IsZero() || !sameDrives(p.Drives, result.Drives)
 	p.unreachable, p.Report, p.lastResponse = false, result.Report, now
+	s.recordLinks(result.Links)
 	for _, st := range result.Drives {
 		s.last[st.ID] = st
 	}

@@ -52,10 +52,13 @@ func (s *directoryState) buildSnapshot() *snapshot {
 	for i := range v.Nodes {
 		nodes[v.Nodes[i].ID] = &v.Nodes[i]
 	}
+	links := s.ownLinks(v)
+	v.Links, v.MissedNodes = s.linkViews(links), s.missedNodes(v)
+	v.ShutOut = v.isShutOut(s.d.cfg.Self.ID)
 	claims := s.resolveClaims(nodes)
-	v.Drives = s.driveViews(nodes, claims)
+	v.Drives = s.driveViews(nodes, claims, v.ShutOut)
 	v.hasMetadataDrive = slices.ContainsFunc(v.Drives, func(d DriveView) bool { return d.Metadata && d.Alive && d.State == metapb.Drive_ACTIVE })
-	next := &snapshot{view: v, changed: make(chan struct{}), remoteOwner: map[id.Drive]id.Node{}}
+	next := &snapshot{view: v, links: links, changed: make(chan struct{}), remoteOwner: map[id.Drive]id.Node{}}
 	for n, p := range s.nodes {
 		if nodes[n] != nil && nodes[n].Alive {
 			for _, st := range p.Drives {
@@ -198,7 +201,7 @@ func (s *directoryState) resolveClaims(nodes map[id.Node]*NodeView) map[id.Drive
 }
 
 // driveViews returns the drives in the layout, sorted by ID.
-func (s *directoryState) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]driveClaim) []DriveView {
+func (s *directoryState) driveViews(nodes map[id.Node]*NodeView, claims map[id.Drive]driveClaim, shutOut bool) []DriveView {
 	if s.layout == nil {
 		return nil
 	}
@@ -219,7 +222,7 @@ func (s *directoryState) driveViews(nodes map[id.Node]*NodeView, claims map[id.D
 		v.Node, _ = id.FromBytes[id.Node](d.Node)
 		if c, ok := claims[name]; ok {
 			v.Node, v.Status, v.Local = c.node, c.status, c.local != nil
-			v.Alive = !c.status.Out && nodes[c.node] != nil && nodes[c.node].Alive
+			v.Alive = !c.status.Out && nodes[c.node] != nil && nodes[c.node].Alive && !(v.Local && shutOut)
 		} else { // the node started without this drive, so any earlier failure reason is stale
 			v.Status.Out, v.Status.ReadOnly, v.Status.Reason = false, false, ""
 		}
@@ -257,7 +260,7 @@ func (s *directoryState) setCandidates(next *snapshot, nodes map[id.Node]*NodeVi
 			continue
 		}
 		healthy := !d.Status.Out && !d.Status.ReadOnly
-		if n := nodes[d.Node]; d.Local && d.State == metapb.Drive_ACTIVE && n.State == metapb.Node_ACTIVE {
+		if n := nodes[d.Node]; d.Local && !next.view.ShutOut && d.State == metapb.Drive_ACTIVE && n.State == metapb.Node_ACTIVE {
 			next.local = append(next.local, localCandidate{drive: claims[d.ID].local, index: at, healthy: healthy})
 		}
 		at++
@@ -335,7 +338,7 @@ func (s *directoryState) updateRoutes(next *snapshot, nodes map[id.Node]*NodeVie
 func snapshotsDiffer(a, b *snapshot) bool {
 	x, y := a.view, b.view
 	if x.Version != y.Version || x.Cluster != y.Cluster || x.Scheme != y.Scheme || len(a.address) != len(b.address) ||
-		!slices.Equal(x.Nodes, y.Nodes) || !slices.Equal(a.peers, b.peers) || !proto.Equal(x.Settings, y.Settings) {
+		!slices.Equal(x.Nodes, y.Nodes) || !slices.Equal(x.Links, y.Links) || !slices.Equal(a.peers, b.peers) || !proto.Equal(x.Settings, y.Settings) {
 		return true
 	}
 	for drive, address := range a.address {

@@ -111,8 +111,10 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// in a presigned URL.
 	r.URL.RawQuery = strings.ReplaceAll(r.URL.RawQuery, ";", "%3B")
 	hosted := s3.IsVirtualHosted(r.Host, f.domains)
-	if !hosted {
-		r = rewriteMinIOHealthCheck(r)
+	if probe := f.operations.findMinIOProbe(r); probe != nil && !hosted {
+		f.setBodyDeadline(w, r)
+		probe(w, r)
+		return
 	}
 	ours := strings.HasPrefix(r.URL.Path, OperationsPrefix) && !hosted
 	if isProbe := ours && (r.URL.Path == OperationsPrefix+"live" || r.URL.Path == OperationsPrefix+"ready"); f.httpsOnly && r.TLS == nil && !isProbe {

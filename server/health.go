@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/json"
@@ -27,6 +28,9 @@ type opsHandler struct {
 	// checkReadiness returns two lists: the reasons why this server is not ready, and the problems
 	// that affect the whole cluster.
 	checkReadiness func(r *http.Request) (reasons, degraded []string)
+	// checkQuorum returns the reasons why the cluster cannot serve reads or writes, now or during the
+	// maintenance of this node. running is false until the engine has started.
+	checkQuorum func(ctx context.Context, writes, maintenance bool) (reasons []string, running bool)
 	// stopping is set when the server starts to shut down.
 	stopping atomic.Bool
 }
@@ -72,14 +76,16 @@ type endpoint struct {
 
 func (o *opsHandler) endpoints() map[string]endpoint {
 	return map[string]endpoint{
-		"live": {"everybody", func(w http.ResponseWriter, _ *http.Request) {
-			writeJSON(w, http.StatusOK, map[string]bool{"live": true})
-		}},
+		"live":    {"everybody", serveLive},
 		"ready":   {"everybody", o.serveReady},
 		"oidc":    {"everybody", func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, http.StatusOK, o.signIn) }},
 		"metrics": {"clients with the metrics token, or local clients if no token is set", o.serveMetrics},
 		"console": {"everybody, with --console; the page itself has no permissions", o.redirectToConsole},
 	}
+}
+
+func serveLive(w http.ResponseWriter, _ *http.Request) {
+	writeJSON(w, http.StatusOK, map[string]bool{"live": true})
 }
 
 func (o *opsHandler) serveMetrics(w http.ResponseWriter, r *http.Request) {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"encoding/json"
 	"net/http"
 	"net/http/httptest"
@@ -16,6 +17,7 @@ func newTestOpsHandler(reasons ...string) *opsHandler {
 	return &opsHandler{
 		token:          "t0ken",
 		checkReadiness: func(*http.Request) ([]string, []string) { return reasons, nil },
+		checkQuorum:    func(context.Context, bool, bool) ([]string, bool) { return reasons, len(reasons) == 0 },
 		metrics:        http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("figures")) }),
 	}
 }

@@ -25,7 +25,7 @@ type roundTrips struct {
 // pollPeer fetches the status of the node at address and records the round-trip time.
 func (n *network) pollPeer(ctx context.Context, address string) (nodeclient.Report, error) {
 	start := time.Now()
-	report, err := nodeclient.FetchReport(ctx, n.pool.Conn(address))
+	report, err := nodeclient.FetchReport(ctx, n.pool.Conn(address), n.directory.Links())
 	if err == nil {
 		n.roundTrips.observe(address, time.Since(start))
 	}

@@ -1,34 +1,81 @@
 package server
 
 import (
+	"context"
 	"net/http"
-	"net/url"
+	"strings"
 )
 
-// minioHealthPaths maps MinIO's health check paths to their Holdfast equivalents. The mc client and
-// MinIO's Helm charts use these paths.
-var minioHealthPaths = map[string]string{
-	"/minio/health/live":         OperationsPrefix + "live",
-	"/minio/health/ready":        OperationsPrefix + "ready",
-	"/minio/health/cluster":      OperationsPrefix + "ready",
-	"/minio/health/cluster/read": OperationsPrefix + "ready",
+// minioProbes returns the handlers of MinIO's health checks, by path. The mc client and MinIO's Helm
+// charts use these paths.
+func (o *opsHandler) minioProbes() map[string]http.HandlerFunc {
+	return map[string]http.HandlerFunc{
+		"/minio/health/live":         serveLive,
+		"/minio/health/ready":        o.serveReady,
+		"/minio/health/cluster":      func(w http.ResponseWriter, r *http.Request) { o.serveQuorum(w, r, true) },
+		"/minio/health/cluster/read": func(w http.ResponseWriter, r *http.Request) { o.serveQuorum(w, r, false) },
+	}
 }
 
-// rewriteMinIOHealthCheck rewrites a MinIO health check request to use the equivalent Holdfast
-// endpoint. It returns other requests unchanged. A signed request is never rewritten, because it
-// refers to an object in a bucket named "minio".
-func rewriteMinIOHealthCheck(r *http.Request) *http.Request {
-	path := minioHealthPaths[r.URL.Path]
-	if path == "" || r.Method != http.MethodGet && r.Method != http.MethodHead || isSigned(r) {
-		return r
+// findMinIOProbe returns the handler for r if it is one of MinIO's health checks, and nil otherwise. A
+// signed request is never a health check, because it refers to an object in a bucket named "minio".
+func (o *opsHandler) findMinIOProbe(r *http.Request) http.HandlerFunc {
+	if !strings.HasPrefix(r.URL.Path, "/minio/health/") || r.Method != http.MethodGet && r.Method != http.MethodHead || isSigned(r) {
+		return nil
 	}
-	check := new(http.Request)
-	*check = *r
-	check.URL = &url.URL{Path: path}
-	return check
+	return o.minioProbes()[r.URL.Path]
 }
 
 func isSigned(r *http.Request) bool {
 	q := r.URL.Query()
 	return r.Header.Get("Authorization") != "" || q.Has("X-Amz-Signature") || q.Has("Signature")
+}
+
+// serveQuorum reports whether the cluster can serve reads or writes through this node. With
+// ?maintenance=true, it reports whether the cluster could still do so if this node stopped.
+func (o *opsHandler) serveQuorum(w http.ResponseWriter, r *http.Request, writes bool) {
+	maintenance := r.URL.Query().Get("maintenance") == "true"
+	reasons, running := []string{"the server is starting or stopping"}, false
+	if !o.stopping.Load() {
+		if found, ok := o.checkQuorum(r.Context(), writes, maintenance); ok {
+			reasons, running = found, true
+		}
+	}
+	status := http.StatusServiceUnavailable
+	switch {
+	case len(reasons) == 0:
+		status = http.StatusOK
+	case maintenance && running:
+		status = http.StatusPreconditionFailed
+	}
+	writeJSON(w, status, Readiness{Ready: len(reasons) == 0, Reasons: reasons})
+}
+
+// checkQuorum implements opsHandler.checkQuorum.
+func (s *server) checkQuorum(ctx context.Context, writes, maintenance bool) (reasons []string, running bool) {
+	if !s.isEngineRunning() {
+		return nil, false
+	}
+	if maintenance {
+		after := s.operator.AvailabilityAfterStop(ctx)
+		if !after.Reads {
+			reasons = append(reasons, "some reads would fail without this node")
+		}
+		if writes && !after.Writes {
+			reasons = append(reasons, "writes would fail without this node")
+		}
+		return reasons, true
+	}
+	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
+	defer cancel()
+	if leaderless, _ := s.countLeaderless(ctx, s.currentCore()); leaderless > 0 {
+		reasons = append(reasons, "some metadata groups are not responding")
+	}
+	switch now := s.operator.DataAvailability(); {
+	case writes && !now.Writes:
+		reasons = append(reasons, "too few drives for writes")
+	case !writes && !now.Reads:
+		reasons = append(reasons, "too few drives for reads")
+	}
+	return reasons, true
 }

@@ -144,12 +144,23 @@ func (n *network) startGossip(ctx context.Context, clusterID id.Cluster, routes 
 	n.admission.gossip.Store(n.gossip)
 	n.directory, err = cluster.NewDirectory(cluster.DirectoryConfig{
 		Self: n.self, Routes: routes, Gossip: n.gossip, Logger: n.cfg.Logger,
-		Poll: n.pollPeer, Remote: n.newRemoteDrive,
+		Poll: n.pollPeer, Remote: n.newRemoteDrive, Paths: peerPaths{n.pool},
 	})
 	if err != nil {
 		return err
 	}
+	n.pool.OnFailure(n.directory.ReportFailure)
 	n.transport, err = wire.NewTransport(n.wireConfig())
+	return err
+}
+
+// peerPaths implements cluster.Paths.
+type peerPaths struct{ *rpc.Pool }
+
+func (p peerPaths) Probe(ctx context.Context, address string, path rpc.Path) error {
+	test := p.WithPath(address, path)
+	defer test.Close()
+	_, err := nodeclient.FetchReport(ctx, test.Conn(address), nil)
 	return err
 }
 
@@ -169,7 +180,7 @@ func (n *network) newRemoteDrive(address string, drive id.Drive) cluster.RemoteD
 // serve starts serving the local drives and metadata replicas to peers. Each function in
 // extraServices registers an additional RPC service.
 func (n *network) serve(local *nodeclient.Drives, host *replica.Host, extraServices ...func(*rpc.Server) error) error {
-	drives, err := nodeserver.New(nodeserver.Config{Node: n.self.ID, Drives: local, Logger: n.cfg.Logger})
+	drives, err := nodeserver.New(nodeserver.Config{Node: n.self.ID, Drives: local, ExchangeLinks: n.directory.ExchangeLinks, Logger: n.cfg.Logger})
 	if err != nil {
 		return err
 	}
@@ -182,7 +193,7 @@ func (n *network) serve(local *nodeclient.Drives, host *replica.Host, extraServi
 		return err
 	}
 	return n.startRPCServer(func(r *rpc.Server) error {
-		err := errors.Join(drives.Register(r), groups.Register(r))
+		err := errors.Join(drives.Register(r), groups.Register(r), r.HandleRelay(n.pool, n.directory.IsPeerAddress))
 		for _, register := range extraServices {
 			err = errors.Join(err, register(r))
 		}

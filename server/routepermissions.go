@@ -20,7 +20,7 @@ func (f *frontend) routePermissions() (rows []permissions.Row) {
 	for _, name := range slices.Sorted(maps.Keys(pages)) {
 		rows = append(rows, permissions.Row{API: "Operation", Route: "GET " + OperationsPrefix + name, Permission: pages[name].permission, Resource: "node"})
 	}
-	for _, from := range slices.Sorted(maps.Keys(minioHealthPaths)) {
+	for _, from := range slices.Sorted(maps.Keys(f.operations.minioProbes())) {
 		rows = append(rows, permissions.Row{API: "Operation", Route: "GET " + from, Permission: "everybody", Resource: "node"})
 	}
 	h := f.apis.Load()

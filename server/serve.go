@@ -203,7 +203,7 @@ func (s *server) listen() (failed <-chan error, info Ready, err error) {
 	if err != nil {
 		return nil, Ready{}, err
 	}
-	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: signInOptions{s.cfg.SignIn, s.cfg.LDAP.Enabled()}, checkReadiness: s.checkReadiness}
+	ops := &opsHandler{metrics: s.metrics.Handler(), token: s.cfg.MetricsToken, signIn: signInOptions{s.cfg.SignIn, s.cfg.LDAP.Enabled()}, checkReadiness: s.checkReadiness, checkQuorum: s.checkQuorum}
 	s.frontend = &frontend{domains: s.cfg.Domains, operations: ops, httpsOnly: s.cfg.HTTPSOnly}
 	if !s.cfg.Network.Enabled() {
 		s.frontend.holdUntil = time.Now().Add(maxStartHold)
@@ -384,7 +384,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	}
 	config := object.Config{Metadata: c.meta, Shards: c.fanout, Placer: c.placer, Scheme: scheme, SchemeFor: c.placer.SchemeFor, Keys: keys,
 		Now: s.cfg.Now, Logger: s.cfg.Logger, BindingKey: bindingKey, ScanBackups: s.backups.ScanKeyUse,
-		Level: func() release.Level { return s.directory.View().Level }}
+		PlaceAvoiding: c.placer.PlaceAvoiding, Level: func() release.Level { return s.directory.View().Level }}
 	if s.network != nil {
 		config.BucketChanged = s.network.broadcaster.BucketChanged
 	}

@@ -32,7 +32,7 @@ const (
 // checkReadiness returns two lists: the reasons why this node is not ready, and the problems that
 // affect the whole cluster. After startup, the node remains ready despite cluster-wide problems
 // unless most reads fail. Sending clients to another node would not help, because every node has
-// the same problems.
+// the same problems. That does not hold if the node's own links are broken.
 func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	c := s.currentCore()
 	if peers := s.peers.Load(); peers != nil {
@@ -75,6 +75,12 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	readable := s.countReadableDrives(c)
 	if readable < scheme.K {
 		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, scheme, scheme.K))
+	}
+	switch {
+	case view.ShutOut:
+		return append(degraded, "no other node can connect to this node; check that the firewalls allow its peer port"), nil
+	case view.MissedNodes > 0 && len(degraded) > 0:
+		return append(degraded, "this node cannot reach nodes that other nodes can; check the network"), nil
 	}
 	if h.isUnready(degraded, 2*leaderless > groups || readable < scheme.K, time.Now()) {
 		return degraded, nil

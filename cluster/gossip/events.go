@@ -140,7 +140,9 @@ const (
 	// messageLayoutChanged announces a layout change. The payload is the sender's member name
 	// followed by a uint64 sequence number for deduplication.
 	messageLayoutChanged = 1
-	maxMessageSize       = 128
+	// messageBeacon shows that UDP packets arrive. The payload is the sender's member name.
+	messageBeacon  = 2
+	maxMessageSize = 128
 )
 
 // layoutBroadcast is a queued messageLayoutChanged message.
@@ -194,13 +196,36 @@ func (g *Gossip) relayOnce(msg []byte) bool {
 // NotifyMsg handles an application message.
 func (d *delegate) NotifyMsg(b []byte) {
 	g := (*Gossip)(d)
-	if len(b) < 1+8 || len(b) > maxMessageSize || b[0] != messageLayoutChanged {
-		return // unknown message, probably from a newer release
+	if len(b) < 1+8 || len(b) > maxMessageSize {
+		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.relayOnce(append([]byte(nil), b...)) {
-		g.signalChange()
+	switch b[0] { // other messages come from a newer release
+	case messageLayoutChanged:
+		if g.relayOnce(append([]byte(nil), b...)) {
+			g.signalChange()
+		}
+	case messageBeacon:
+		if s := g.incarnations[string(b[1:])]; s != nil {
+			s.LastBeacon = time.Now()
+		}
+	}
+}
+
+// SendBeacons sends one UDP packet to every member that has not left. A beacon needs no response and
+// is never forwarded, so unlike a probe it tests one direction of one link.
+func (g *Gossip) SendBeacons() {
+	var to []memberlist.Address
+	g.mu.Lock()
+	for name, s := range g.incarnations {
+		if s.ID != g.self.ID && !s.Left && (s.Alive || s.Storage) {
+			to = append(to, memberlist.Address{Addr: s.Address, Name: name})
+		}
+	}
+	g.mu.Unlock()
+	for _, address := range to {
+		_ = g.list.SendToAddress(address, append([]byte{messageBeacon}, g.name...))
 	}
 }
 

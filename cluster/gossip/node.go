@@ -38,6 +38,8 @@ type Member struct {
 	Left  bool      // the node announced its shutdown
 	// Address is the node's gossip address as host:port.
 	Address string
+	// LastBeacon is when the node's last beacon arrived; see Gossip.SendBeacons.
+	LastBeacon time.Time
 }
 
 const (

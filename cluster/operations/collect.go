@@ -40,7 +40,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Drives = p.driveStatuses(reports)
 	s.Capacity, s.Metadata = p.capacity(), p.metadataStatus()
 	o.markStalledNodes(ctx, reports)
-	s.Slow = findSlowdowns(p.View, reports)
+	s.Slow, s.Links = findSlowdowns(p.View, reports), p.brokenLinks()
 	s.Repair = o.repairStatus(p, reports)
 	s.Rebalance = p.rebalanceStatus(reports, s.Drives)
 	s.Scrub, s.Schemes = p.scrubStatus(reports), p.schemeStatus(reports)
@@ -99,6 +99,7 @@ func (o *Operator) findOtherProblems(cs *clusterState, reports []nodeReport, s *
 	o.addUpgradeProblem(&l, cs, s.Redundancy.MayFail.Nodes)
 	s.addBackupStatus(&l, cs.View, reports)
 	s.addJobProblems(&l)
+	cs.addLinkProblems(&l)
 	addSlowdowns(&l, s.Slow)
 	if cs.View.Scheme.K > 0 {
 		addTexts(&l, health.PlacementLimited, wholeCluster(), "", append(cs.placementProblems(nil), cs.strandedSpaceProblems(s.Capacity)...))

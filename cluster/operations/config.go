@@ -157,6 +157,7 @@ type Operator struct {
 	hasLostShards        atomic.Pointer[func() bool]
 	lastUsage            atomic.Pointer[usageSample]
 	traceSessions        traceSessions
+	stopCheck            stopCheck
 }
 
 // New returns an Operator.

@@ -73,6 +73,11 @@ func faultsByCode() map[health.Code]fault {
 			v.operators[0].cfg.Condition = func() Condition { return Condition{Load: &telemetry.Load{}} }
 			reporting(Condition{Load: &telemetry.Load{Peers: map[string]latency.Snapshot{v.hosts[0].Address: slow}}})(v)
 		},
+		health.LinkBroken: func(v *rpcCluster) {
+			v.editView = func(view *cluster.View) {
+				view.Links = []cluster.LinkView{{From: view.Nodes[0].ID, To: view.Nodes[1].ID, Fault: cluster.LosesUDP}}
+			}
+		},
 		health.CredentialsDiffer: func(v *rpcCluster) {
 			v.operators[0].cfg.Condition = func() Condition { return Condition{RootDigest: "a"} }
 			reporting(Condition{RootDigest: "b"})(v)

@@ -45,6 +45,8 @@ type Status struct {
 	Notes []string `json:"notes,omitempty"`
 	// Slow lists overloaded nodes, slow drives and slow links. They do not affect redundancy.
 	Slow []Slowdown `json:"slow,omitempty"`
+	// Links lists the broken links between running nodes.
+	Links []BrokenLink `json:"links,omitempty"`
 	// RepairedDrives is the number of drives whose metadata tables or Raft log were replaced. Each
 	// node counts from the time it started.
 	RepairedDrives int64 `json:"healed"`

@@ -10,6 +10,7 @@ const (
 	NodeUnresponsive    Code = "node-unresponsive"
 	NodePartitioned     Code = "node-partitioned"
 	NodeOverloaded      Code = "node-overloaded"
+	LinkBroken          Code = "link-broken"
 	LinkSlow            Code = "link-slow"
 	CopyRejected        Code = "copy-rejected"
 	ClockSkew           Code = "clock-skew"
@@ -107,7 +108,9 @@ func (c Code) causes() []Code {
 	outage := []Code{NodeUnreachable, DriveOffline, DriveUnreachable}
 	switch c {
 	case NodeUnreachable, NodeUnresponsive:
-		return []Code{NodeOverloaded}
+		return []Code{NodeOverloaded, LinkBroken}
+	case NodePartitioned:
+		return []Code{LinkBroken}
 	case DriveUnreachable:
 		return []Code{NodeUnreachable, NodeUnresponsive}
 	case DriveLost, RebuildBlocked:

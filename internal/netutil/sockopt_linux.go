@@ -11,3 +11,7 @@ import (
 func setUserTimeout(fd uintptr, timeout time.Duration) error {
 	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
 }
+
+func setMaxSegment(fd uintptr, size int) error {
+	return unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_MAXSEG, size)
+}

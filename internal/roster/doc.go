@@ -27,7 +27,7 @@
 //
 //	{"self": PROCESS, "cluster": ID or "", "started": TIME, "ready": BOOL, "withdrawn": BOOL,
 //	 "introduced": BOOL, "holders": [PROCESS, …], "nonce": STRING, "dialing": [STRING, …],
-//	 "greet_only": BOOL, "from": IP}
+//	 "greet_only": BOOL, "from": IP, "relay": "HOST:PORT"}
 //	PROCESS = {"id": STRING, "node": ID, "name": STRING, "address": "HOST:PORT", "storage": BOOL}
 //
 // A verdict is empty to accept the connection, and otherwise holds the reason for the rejection.

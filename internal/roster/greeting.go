@@ -38,6 +38,8 @@ type Greeting struct {
 	GreetOnly bool `json:"greet_only,omitempty"`
 	// From is the local IP address of the dialer's socket. It differs from the source behind NAT.
 	From string `json:"from,omitempty"`
+	// Relay is the address of the node through which the dialer has connected, if any.
+	Relay string `json:"relay,omitempty"`
 	// Nonce identifies the handshake, and is set only by the dialer. Dialing lists the nonces of the
 	// process's handshakes in progress.
 	Nonce   string   `json:"nonce,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"net"
 
 	"holdfast/internal/roster"
+	"holdfast/internal/wait"
 )
 
 // errUnknownOldPeer means that a peer of release 0.5.0 or earlier may belong to another copy of the
@@ -61,7 +62,7 @@ func (c *creds) exchangeRosters(ctx context.Context, info authInfo) error {
 		var done func()
 		h.Own.Nonce, done = cfg.Roster.StartDial()
 		defer done()
-		h.Own.GreetOnly = c.greetOnly
+		h.Own.GreetOnly, h.Own.Relay = c.greetOnly, c.relay
 		h.Own.From, _, _ = net.SplitHostPort(info.conn.LocalAddr().String())
 	}
 	if err := c.serverFirst(func() error {
@@ -78,7 +79,7 @@ func (c *creds) exchangeRosters(ctx context.Context, info authInfo) error {
 		return err
 	}
 	var ours, theirs []byte
-	rejection := cfg.Roster.Check(ctx, h)
+	rejection := cfg.Roster.Check(context.WithValue(ctx, peerRelayKey{}, h.Peer.Relay), h)
 	if rejection != nil {
 		ours = []byte(rejection.Error())
 	}
@@ -124,8 +125,25 @@ func receiveGreeting(ch *Channel) (roster.Greeting, error) {
 	return roster.ParseGreeting(text)
 }
 
-// Identify returns the greeting of the process at address, without changing either roster.
-func (p *Pool) Identify(ctx context.Context, address string) (_ roster.Greeting, err error) {
+// peerRelayKey is the context key for the relay of the handshake that is being checked.
+type peerRelayKey struct{}
+
+// Identify returns the greeting of the process at address, without changing either roster. During the
+// check of a relayed handshake it also tries that relay, because the link is probably broken in both
+// directions. A probe that timed out would delay the handshake, and could admit a clone.
+func (p *Pool) Identify(ctx context.Context, address string) (roster.Greeting, error) {
+	path := p.path(address)
+	relay, _ := ctx.Value(peerRelayKey{}).(string)
+	if relay == "" || relay == path.Relay {
+		return p.identify(ctx, address, path)
+	}
+	ctx = context.WithValue(ctx, peerRelayKey{}, "")
+	return wait.FirstSuccess(ctx, []Path{path, {Relay: relay}}, 0, func(ctx context.Context, path Path) (roster.Greeting, error) {
+		return p.identify(ctx, address, path)
+	})
+}
+
+func (p *Pool) identify(ctx context.Context, address string, path Path) (_ roster.Greeting, err error) {
 	ctx, cancel := context.WithTimeout(ctx, p.identity.cfg.PeerTimeout)
 	defer cancel()
 	defer func() {
@@ -133,7 +151,7 @@ func (p *Pool) Identify(ctx context.Context, address string) (_ roster.Greeting,
 			err = fmt.Errorf("rpc: identify %s: %w", address, errors.Join(ctx.Err(), err))
 		}
 	}()
-	raw, err := p.connect(ctx, address)
+	raw, err := p.connect(ctx, address, path)
 	if err != nil {
 		return roster.Greeting{}, err
 	}
@@ -152,11 +170,12 @@ func (p *Pool) Identify(ctx context.Context, address string) (_ roster.Greeting,
 
 // Greet exchanges rosters with the process at address, and closes the connection.
 func (p *Pool) Greet(ctx context.Context, address string) error {
-	raw, err := p.connect(ctx, address)
+	path := p.path(address)
+	raw, err := p.connect(ctx, address, path)
 	if err != nil {
 		return fmt.Errorf("rpc: peer %s: %w", address, err)
 	}
-	info, _, err := (&creds{identity: p.identity, dialed: address, greetOnly: true}).handshake(ctx, raw, tls.Client, channelProtocol, oldProtocol)
+	info, _, err := (&creds{identity: p.identity, dialed: address, relay: path.Relay, greetOnly: true}).handshake(ctx, raw, tls.Client, channelProtocol, oldProtocol)
 	if err != nil {
 		return err
 	}

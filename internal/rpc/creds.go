@@ -68,6 +68,7 @@ func (authInfo) AuthType() string { return "holdfast" }
 type creds struct {
 	identity     *Identity
 	dialed       string // the address that a client has dialed; empty on a server
+	relay        string // see roster.Greeting.Relay
 	greetOnly    bool   // see roster.Greeting.GreetOnly
 	onHandshake  func(error)
 	serveChannel func(raw net.Conn, peer authInfo)

@@ -5,6 +5,7 @@
 //	Pool       connections to peers: Conn for unary calls, Exchange and Stream for large transfers
 //	Bulk       a protobuf message with one large field that is not copied
 //	Channel    short bidirectional messages without HTTP/2, for metadata groups
+//	Path       how the pool connects to a peer: directly, with small packets, or through a relay
 //
 // TLS performs only the handshake. Package record then encrypts the connection with keys exported
 // from TLS, because TLS records would cost two more copies of each byte. gRPC sees an ordinary

@@ -122,6 +122,7 @@ func (e *Exchange) contextError(ctx context.Context, cause error) error {
 	k := kind.Canceled
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
 		k = kind.Timeout
+		e.pool.reportFailure(e.key.address)
 	}
 	return kind.Wrap(k, cause, "rpc: %s at %s", e.key.method, e.key.address)
 }
@@ -144,7 +145,7 @@ func (p *Pool) takeIdleStream(key streamKey) *Stream {
 		s := all[len(all)-1]
 		all = all[:len(all)-1]
 		p.idle[key] = all
-		if s.generation == p.identity.generation.Load() {
+		if !p.isOutdated(s.link, key.address) {
 			return s.Stream
 		}
 		s.Close()

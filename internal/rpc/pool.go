@@ -21,8 +21,10 @@ import (
 // Pool manages the connections to peers. A connection is dialed on first use, reestablished after a
 // failure, and closed when it is idle. A Pool is safe for concurrent use.
 type Pool struct {
-	identity *Identity
-	connect  func(ctx context.Context, address string) (net.Conn, error)
+	identity   *Identity
+	dialSocket func(ctx context.Context, address string) (net.Conn, error)
+	paths      atomic.Pointer[map[string]Path] // by address; replaced while holding mu, never modified
+	onFailure  atomic.Pointer[func(address string)]
 
 	mu     sync.Mutex
 	links  map[linkKey]*link
@@ -46,6 +48,7 @@ type linkKey struct {
 type link struct {
 	conn       *grpc.ClientConn
 	generation uint64 // Identity.generation when the link was created
+	path       Path
 	failure    atomic.Pointer[error]
 
 	calls    int // calls in progress; calls and lastUsed are guarded by Pool.mu
@@ -55,12 +58,11 @@ type link struct {
 // NewPool returns an empty pool that connects to peers with dial, or over TCP if dial is nil.
 func NewPool(identity *Identity, dial func(ctx context.Context, address string) (net.Conn, error)) *Pool {
 	if dial == nil {
-		dialer := net.Dialer{Timeout: identity.cfg.PeerTimeout}
-		dial = func(ctx context.Context, address string) (net.Conn, error) {
-			return dialer.DialContext(ctx, "tcp", address)
-		}
+		dial = tcpDialer(identity.cfg.PeerTimeout)
 	}
-	return &Pool{identity: identity, connect: dial, links: map[linkKey]*link{}, idle: map[streamKey][]idleStream{}, swept: identity.cfg.Now()}
+	p := &Pool{identity: identity, dialSocket: dial, links: map[linkKey]*link{}, idle: map[streamKey][]idleStream{}, swept: identity.cfg.Now()}
+	p.paths.Store(&map[string]Path{})
+	return p
 }
 
 // Conn returns a client for the peer at address (host:port). The client connects lazily, reconnects
@@ -93,7 +95,7 @@ func (p *Pool) acquireLink(key linkKey) (*link, error) {
 	now := p.identity.cfg.Now()
 	p.sweep(now)
 	l := p.links[key]
-	if l != nil && l.generation != p.identity.generation.Load() {
+	if l != nil && p.isOutdated(l, key.address) {
 		p.dropLink(key, l)
 		l = nil
 	}
@@ -107,6 +109,11 @@ func (p *Pool) acquireLink(key linkKey) (*link, error) {
 	l.calls++
 	l.lastUsed = now
 	return l, nil
+}
+
+// isOutdated reports whether l was created with an earlier certificate or on another path.
+func (p *Pool) isOutdated(l *link, address string) bool {
+	return l.generation != p.identity.generation.Load() || l.path != p.path(address)
 }
 
 // leastBusyLink returns the key of the stream connection to address that has the fewest calls in
@@ -166,19 +173,20 @@ func (p *Pool) sweep(now time.Time) {
 }
 
 func (p *Pool) dial(address string) (*link, error) {
-	l := &link{generation: p.identity.generation.Load()}
+	l := &link{generation: p.identity.generation.Load(), path: p.path(address)}
 	failed := func(err error) {
 		if err == nil {
 			l.failure.Store(nil)
 		} else {
 			l.failure.Store(&err)
+			p.reportFailure(address)
 		}
 	}
 	var err error
 	l.conn, err = grpc.NewClient("passthrough:///"+address,
-		grpc.WithTransportCredentials(&creds{identity: p.identity, dialed: address, onHandshake: failed}),
+		grpc.WithTransportCredentials(&creds{identity: p.identity, dialed: address, relay: l.path.Relay, onHandshake: failed}),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			c, err := p.connect(ctx, address)
+			c, err := p.connect(ctx, address, l.path)
 			if err != nil {
 				failed(err)
 			}

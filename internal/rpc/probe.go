@@ -22,7 +22,7 @@ const (
 // connects, sends EOF, and compares the times that the two steps take. ctx limits the first step.
 func (p *Pool) IsStalled(ctx context.Context, address string) bool {
 	start := time.Now()
-	conn, err := p.connect(ctx, address)
+	conn, err := p.connect(ctx, address, p.path(address))
 	if err != nil {
 		return false
 	}

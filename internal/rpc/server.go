@@ -218,6 +218,14 @@ type boundedConn struct {
 	once  sync.Once
 }
 
+// socketOf returns the connection that conn wraps if it is a boundedConn, and conn otherwise.
+func socketOf(conn net.Conn) net.Conn {
+	if b, ok := conn.(*boundedConn); ok {
+		return b.Conn
+	}
+	return conn
+}
+
 // Close implements net.Conn.
 func (c *boundedConn) Close() error {
 	c.once.Do(func() { <-c.slots })

@@ -153,6 +153,10 @@ func (c *peerClient) enqueue(pending *call) error {
 	}
 	if len(c.pending) == 0 {
 		c.waitingSince = time.Now()
+		if s := c.stream; s != nil && isOutdated(s.callStream) {
+			s.cancel()
+			c.stream, c.unackedSince, c.lastAcked = nil, time.Time{}, c.lastNumber
+		}
 	}
 	c.lastNumber++
 	pending.number = c.lastNumber

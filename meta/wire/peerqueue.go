@@ -172,6 +172,9 @@ func (s *sender) closeStream() {
 
 // send writes msgs in as few frames as possible. Messages that cannot be sent are dropped.
 func (s *sender) send(ctx context.Context, msgs []replica.Message) {
+	if isOutdated(s.stream) {
+		s.closeStream()
+	}
 	if s.stream == nil && !s.connect(ctx) {
 		s.queue.counts.dropped.Add(uint64(len(msgs)))
 		return

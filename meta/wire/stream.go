@@ -17,6 +17,12 @@ const (
 	methodSnapshot  = "Send"
 )
 
+// isOutdated reports whether stream is a channel on a path that is no longer used for its node.
+func isOutdated(stream any) bool {
+	c, ok := stream.(interface{ IsOutdated() bool })
+	return ok && c.IsOutdated()
+}
+
 // frameChannel is an rpc.Channel that rejects incoming frames larger than maxFrameSize.
 type frameChannel struct{ *rpc.Channel }
 

@@ -243,16 +243,22 @@ func contextError(ctx context.Context, format string, args ...any) error {
 // current time.
 type Report struct {
 	Drives []node.Status
-	Clock  time.Time // the node's current time; zero if its version does not report it
+	Clock  time.Time     // the node's current time; zero if its version does not report it
+	Links  *nodepb.Links // nil if its version does not report them
 }
 
-// FetchReport queries a node for the status of its drives and its current time.
-func FetchReport(ctx context.Context, conn grpc.ClientConnInterface) (Report, error) {
-	a, err := rpc.Call[nodepb.Statuses](ctx, conn, messages.FullMethodName(messages.Drives), &nodepb.Empty{})
+// pollPadding is the number of bytes that are added to a poll and its response. It exceeds the largest
+// common MTU, 9,216, so that a poll fails on a link that drops large packets.
+const pollPadding = 9500
+
+// FetchReport sends this node's links to another node, and returns the report of that node.
+func FetchReport(ctx context.Context, conn grpc.ClientConnInterface, links *nodepb.Links) (Report, error) {
+	req := &nodepb.Poll{Links: links, Padding: make([]byte, pollPadding)}
+	a, err := rpc.Call[nodepb.Statuses](ctx, conn, messages.FullMethodName(messages.Drives), req)
 	if err != nil {
 		return Report{}, err
 	}
-	r := Report{Drives: make([]node.Status, len(a.GetDrives()))}
+	r := Report{Drives: make([]node.Status, len(a.GetDrives())), Links: a.GetLinks()}
 	for i, m := range a.GetDrives() {
 		if r.Drives[i], err = messages.ToStatus(m); err != nil {
 			return Report{}, kind.Wrap(kind.Unavailable, err, "client: invalid drive status in response")

@@ -361,7 +361,7 @@ func TestReportIncludesHungDrive(t *testing.T) {
 		lender := serveDrives(t, func(c *server.Config) { c.Drives = routerWithHungDrive{router, id.Drive{3}, hold} })
 		front := rpctest.New(t, func(c *rpc.Config) { c.Role = rpc.Front })
 		ask := func() []node.Status {
-			report, err := client.FetchReport(context.Background(), front.Pool.Conn(lender.Address))
+			report, err := client.FetchReport(context.Background(), front.Pool.Conn(lender.Address), nil)
 			all := report.Drives
 			if off := time.Since(report.Clock); off.Abs() > time.Minute {
 				t.Errorf("the node's clock is off by %v", off)

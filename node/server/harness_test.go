@@ -74,7 +74,7 @@ func refreshStatus(t testing.TB, from *rpctest.Node, address string, r *client.R
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	waitFor(t, "the drive's status", func() bool {
-		all, err := client.FetchReport(ctx, from.Pool.Conn(address))
+		all, err := client.FetchReport(ctx, from.Pool.Conn(address), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

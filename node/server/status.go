@@ -51,11 +51,14 @@ func (c *statusFetcher) fetch(ctx context.Context, d node.Drive) (s node.Status,
 	return c.last, ok
 }
 
-// driveStatuses returns the status of every local drive, and the node's current time.
-func (s *Server) driveStatuses(ctx context.Context, _ *nodepb.Empty) (*nodepb.Statuses, error) {
+// driveStatuses returns the status of every local drive, the node's current time and its broken links.
+func (s *Server) driveStatuses(ctx context.Context, req *nodepb.Poll) (*nodepb.Statuses, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	resp := &nodepb.Statuses{Node: s.cfg.Node[:]}
+	resp := &nodepb.Statuses{Node: s.cfg.Node[:], Padding: req.GetPadding()}
+	if s.cfg.ExchangeLinks != nil {
+		resp.Links = s.cfg.ExchangeLinks(req.GetLinks())
+	}
 	var (
 		mu  sync.Mutex
 		all sync.WaitGroup

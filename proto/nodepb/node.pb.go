@@ -1221,6 +1221,8 @@ type Statuses struct {
 	Node          []byte                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`                        // 16-byte node ID
 	Drives        []*Status              `protobuf:"bytes,2,rep,name=drives,proto3" json:"drives,omitempty"`                    // sorted by ID
 	ClockMs       int64                  `protobuf:"varint,60,opt,name=clock_ms,json=clockMs,proto3" json:"clock_ms,omitempty"` // the node's current time; 0 from older releases
+	Links         *Links                 `protobuf:"bytes,61,opt,name=links,proto3" json:"links,omitempty"`                     // absent up to release 0.5.0
+	Padding       []byte                 `protobuf:"bytes,62,opt,name=padding,proto3" json:"padding,omitempty"`                 // a copy of the request's padding
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1276,6 +1278,203 @@ func (x *Statuses) GetClockMs() int64 {
 	return 0
 }
 
+func (x *Statuses) GetLinks() *Links {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+func (x *Statuses) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
+}
+
+// Poll requests a node's Statuses. Releases up to 0.5.0 send no fields.
+type Poll struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Links         *Links                 `protobuf:"bytes,1,opt,name=links,proto3" json:"links,omitempty"`
+	Padding       []byte                 `protobuf:"bytes,2,opt,name=padding,proto3" json:"padding,omitempty"` // fills a packet of the largest size
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Poll) Reset() {
+	*x = Poll{}
+	mi := &file_node_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Poll) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Poll) ProtoMessage() {}
+
+func (x *Poll) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Poll.ProtoReflect.Descriptor instead.
+func (*Poll) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *Poll) GetLinks() *Links {
+	if x != nil {
+		return x.Links
+	}
+	return nil
+}
+
+func (x *Poll) GetPadding() []byte {
+	if x != nil {
+		return x.Padding
+	}
+	return nil
+}
+
+// Links lists a node's links to other nodes that do not work normally.
+type Links struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          []byte                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // 16-byte node ID
+	Broken        []*Link                `protobuf:"bytes,2,rep,name=broken,proto3" json:"broken,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Links) Reset() {
+	*x = Links{}
+	mi := &file_node_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Links) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Links) ProtoMessage() {}
+
+func (x *Links) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Links.ProtoReflect.Descriptor instead.
+func (*Links) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Links) GetNode() []byte {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *Links) GetBroken() []*Link {
+	if x != nil {
+		return x.Broken
+	}
+	return nil
+}
+
+// Link describes a node's link to one peer.
+type Link struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Peer          []byte                 `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`                 // 16-byte node ID
+	Unreachable   bool                   `protobuf:"varint,2,opt,name=unreachable,proto3" json:"unreachable,omitempty"`  // polls of the peer fail
+	Small         bool                   `protobuf:"varint,3,opt,name=small,proto3" json:"small,omitempty"`              // connections to the peer use small packets
+	Relay         []byte                 `protobuf:"bytes,4,opt,name=relay,proto3" json:"relay,omitempty"`               // ID of the node that forwards connections to the peer, or empty
+	NoUdp         bool                   `protobuf:"varint,5,opt,name=no_udp,json=noUdp,proto3" json:"no_udp,omitempty"` // the peer is running, but its UDP packets do not arrive
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Link) Reset() {
+	*x = Link{}
+	mi := &file_node_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Link) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Link) ProtoMessage() {}
+
+func (x *Link) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Link.ProtoReflect.Descriptor instead.
+func (*Link) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *Link) GetPeer() []byte {
+	if x != nil {
+		return x.Peer
+	}
+	return nil
+}
+
+func (x *Link) GetUnreachable() bool {
+	if x != nil {
+		return x.Unreachable
+	}
+	return false
+}
+
+func (x *Link) GetSmall() bool {
+	if x != nil {
+		return x.Small
+	}
+	return false
+}
+
+func (x *Link) GetRelay() []byte {
+	if x != nil {
+		return x.Relay
+	}
+	return nil
+}
+
+func (x *Link) GetNoUdp() bool {
+	if x != nil {
+		return x.NoUdp
+	}
+	return false
+}
+
 // Chunk is one message of a snapshot. Package meta/wire defines the content of the first chunk, and
 // package meta/replica defines the rest.
 type Chunk struct {
@@ -1287,7 +1486,7 @@ type Chunk struct {
 
 func (x *Chunk) Reset() {
 	*x = Chunk{}
-	mi := &file_node_proto_msgTypes[19]
+	mi := &file_node_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1498,7 @@ func (x *Chunk) String() string {
 func (*Chunk) ProtoMessage() {}
 
 func (x *Chunk) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[19]
+	mi := &file_node_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1511,7 @@ func (x *Chunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Chunk.ProtoReflect.Descriptor instead.
 func (*Chunk) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{19}
+	return file_node_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Chunk) GetData() []byte {
@@ -1424,13 +1623,27 @@ const file_node_proto_rawDesc = "" +
 	"rotational\x12\x1f\n" +
 	"\vread_errors\x18\f \x01(\x03R\n" +
 	"readErrors\x12+\n" +
-	"\x11reclaimable_bytes\x18\r \x01(\x03R\x10reclaimableBytes\"k\n" +
+	"\x11reclaimable_bytes\x18\r \x01(\x03R\x10reclaimableBytes\"\xb4\x01\n" +
 	"\bStatuses\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x120\n" +
 	"\x06drives\x18\x02 \x03(\v2\x18.holdfast.node.v1.StatusR\x06drives\x12\x19\n" +
-	"\bclock_ms\x18< \x01(\x03R\aclockMs\"\x1b\n" +
+	"\bclock_ms\x18< \x01(\x03R\aclockMs\x12-\n" +
+	"\x05links\x18= \x01(\v2\x17.holdfast.node.v1.LinksR\x05links\x12\x18\n" +
+	"\apadding\x18> \x01(\fR\apadding\"O\n" +
+	"\x04Poll\x12-\n" +
+	"\x05links\x18\x01 \x01(\v2\x17.holdfast.node.v1.LinksR\x05links\x12\x18\n" +
+	"\apadding\x18\x02 \x01(\fR\apadding\"K\n" +
+	"\x05Links\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\fR\x04node\x12.\n" +
+	"\x06broken\x18\x02 \x03(\v2\x16.holdfast.node.v1.LinkR\x06broken\"\x7f\n" +
+	"\x04Link\x12\x12\n" +
+	"\x04peer\x18\x01 \x01(\fR\x04peer\x12 \n" +
+	"\vunreachable\x18\x02 \x01(\bR\vunreachable\x12\x14\n" +
+	"\x05small\x18\x03 \x01(\bR\x05small\x12\x14\n" +
+	"\x05relay\x18\x04 \x01(\fR\x05relay\x12\x15\n" +
+	"\x06no_udp\x18\x05 \x01(\bR\x05noUdp\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
-	"\x04data\x18\x0f \x01(\fR\x04data2\xbb\x05\n" +
+	"\x04data\x18\x0f \x01(\fR\x04data2\xba\x05\n" +
 	"\x06Shards\x12G\n" +
 	"\x04Read\x12\x1d.holdfast.node.v1.ReadRequest\x1a\x1c.holdfast.node.v1.ReadAnswer(\x010\x01\x12D\n" +
 	"\x05Write\x12\x1e.holdfast.node.v1.WriteRequest\x1a\x17.holdfast.node.v1.Empty(\x010\x01\x12>\n" +
@@ -1440,8 +1653,8 @@ const file_node_proto_rawDesc = "" +
 	"\x05Scrub\x12\x1e.holdfast.node.v1.ScrubRequest\x1a\x1b.holdfast.node.v1.ScrubStep\x12K\n" +
 	"\aDigests\x12 .holdfast.node.v1.DigestsRequest\x1a\x1e.holdfast.node.v1.ShardDigests\x12B\n" +
 	"\x06Delete\x12\x1f.holdfast.node.v1.DeleteRequest\x1a\x17.holdfast.node.v1.Empty\x12>\n" +
-	"\x04List\x12\x1d.holdfast.node.v1.ListRequest\x1a\x17.holdfast.node.v1.Specs\x12=\n" +
-	"\x06Drives\x12\x17.holdfast.node.v1.Empty\x1a\x1a.holdfast.node.v1.Statuses2I\n" +
+	"\x04List\x12\x1d.holdfast.node.v1.ListRequest\x1a\x17.holdfast.node.v1.Specs\x12<\n" +
+	"\x06Drives\x12\x16.holdfast.node.v1.Poll\x1a\x1a.holdfast.node.v1.Statuses2I\n" +
 	"\tSnapshots\x12<\n" +
 	"\x04Send\x12\x17.holdfast.node.v1.Chunk\x1a\x17.holdfast.node.v1.Empty(\x010\x01B\x17Z\x15holdfast/proto/nodepbb\x06proto3"
 
@@ -1457,7 +1670,7 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_node_proto_goTypes = []any{
 	(*Shard)(nil),           // 0: holdfast.node.v1.Shard
 	(*Spec)(nil),            // 1: holdfast.node.v1.Spec
@@ -1478,7 +1691,10 @@ var file_node_proto_goTypes = []any{
 	(*Empty)(nil),           // 16: holdfast.node.v1.Empty
 	(*Status)(nil),          // 17: holdfast.node.v1.Status
 	(*Statuses)(nil),        // 18: holdfast.node.v1.Statuses
-	(*Chunk)(nil),           // 19: holdfast.node.v1.Chunk
+	(*Poll)(nil),            // 19: holdfast.node.v1.Poll
+	(*Links)(nil),           // 20: holdfast.node.v1.Links
+	(*Link)(nil),            // 21: holdfast.node.v1.Link
+	(*Chunk)(nil),           // 22: holdfast.node.v1.Chunk
 }
 var file_node_proto_depIdxs = []int32{
 	0,  // 0: holdfast.node.v1.Spec.shard:type_name -> holdfast.node.v1.Shard
@@ -1494,33 +1710,36 @@ var file_node_proto_depIdxs = []int32{
 	0,  // 10: holdfast.node.v1.ListRequest.after:type_name -> holdfast.node.v1.Shard
 	1,  // 11: holdfast.node.v1.Specs.specs:type_name -> holdfast.node.v1.Spec
 	17, // 12: holdfast.node.v1.Statuses.drives:type_name -> holdfast.node.v1.Status
-	3,  // 13: holdfast.node.v1.Shards.Read:input_type -> holdfast.node.v1.ReadRequest
-	2,  // 14: holdfast.node.v1.Shards.Write:input_type -> holdfast.node.v1.WriteRequest
-	5,  // 15: holdfast.node.v1.Shards.Stat:input_type -> holdfast.node.v1.ShardRequest
-	5,  // 16: holdfast.node.v1.Shards.Verify:input_type -> holdfast.node.v1.ShardRequest
-	7,  // 17: holdfast.node.v1.Shards.Prefetch:input_type -> holdfast.node.v1.PrefetchRequest
-	8,  // 18: holdfast.node.v1.Shards.Scrub:input_type -> holdfast.node.v1.ScrubRequest
-	10, // 19: holdfast.node.v1.Shards.Digests:input_type -> holdfast.node.v1.DigestsRequest
-	13, // 20: holdfast.node.v1.Shards.Delete:input_type -> holdfast.node.v1.DeleteRequest
-	14, // 21: holdfast.node.v1.Shards.List:input_type -> holdfast.node.v1.ListRequest
-	16, // 22: holdfast.node.v1.Shards.Drives:input_type -> holdfast.node.v1.Empty
-	19, // 23: holdfast.node.v1.Snapshots.Send:input_type -> holdfast.node.v1.Chunk
-	4,  // 24: holdfast.node.v1.Shards.Read:output_type -> holdfast.node.v1.ReadAnswer
-	16, // 25: holdfast.node.v1.Shards.Write:output_type -> holdfast.node.v1.Empty
-	1,  // 26: holdfast.node.v1.Shards.Stat:output_type -> holdfast.node.v1.Spec
-	6,  // 27: holdfast.node.v1.Shards.Verify:output_type -> holdfast.node.v1.Verified
-	16, // 28: holdfast.node.v1.Shards.Prefetch:output_type -> holdfast.node.v1.Empty
-	9,  // 29: holdfast.node.v1.Shards.Scrub:output_type -> holdfast.node.v1.ScrubStep
-	12, // 30: holdfast.node.v1.Shards.Digests:output_type -> holdfast.node.v1.ShardDigests
-	16, // 31: holdfast.node.v1.Shards.Delete:output_type -> holdfast.node.v1.Empty
-	15, // 32: holdfast.node.v1.Shards.List:output_type -> holdfast.node.v1.Specs
-	18, // 33: holdfast.node.v1.Shards.Drives:output_type -> holdfast.node.v1.Statuses
-	16, // 34: holdfast.node.v1.Snapshots.Send:output_type -> holdfast.node.v1.Empty
-	24, // [24:35] is the sub-list for method output_type
-	13, // [13:24] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	20, // 13: holdfast.node.v1.Statuses.links:type_name -> holdfast.node.v1.Links
+	20, // 14: holdfast.node.v1.Poll.links:type_name -> holdfast.node.v1.Links
+	21, // 15: holdfast.node.v1.Links.broken:type_name -> holdfast.node.v1.Link
+	3,  // 16: holdfast.node.v1.Shards.Read:input_type -> holdfast.node.v1.ReadRequest
+	2,  // 17: holdfast.node.v1.Shards.Write:input_type -> holdfast.node.v1.WriteRequest
+	5,  // 18: holdfast.node.v1.Shards.Stat:input_type -> holdfast.node.v1.ShardRequest
+	5,  // 19: holdfast.node.v1.Shards.Verify:input_type -> holdfast.node.v1.ShardRequest
+	7,  // 20: holdfast.node.v1.Shards.Prefetch:input_type -> holdfast.node.v1.PrefetchRequest
+	8,  // 21: holdfast.node.v1.Shards.Scrub:input_type -> holdfast.node.v1.ScrubRequest
+	10, // 22: holdfast.node.v1.Shards.Digests:input_type -> holdfast.node.v1.DigestsRequest
+	13, // 23: holdfast.node.v1.Shards.Delete:input_type -> holdfast.node.v1.DeleteRequest
+	14, // 24: holdfast.node.v1.Shards.List:input_type -> holdfast.node.v1.ListRequest
+	19, // 25: holdfast.node.v1.Shards.Drives:input_type -> holdfast.node.v1.Poll
+	22, // 26: holdfast.node.v1.Snapshots.Send:input_type -> holdfast.node.v1.Chunk
+	4,  // 27: holdfast.node.v1.Shards.Read:output_type -> holdfast.node.v1.ReadAnswer
+	16, // 28: holdfast.node.v1.Shards.Write:output_type -> holdfast.node.v1.Empty
+	1,  // 29: holdfast.node.v1.Shards.Stat:output_type -> holdfast.node.v1.Spec
+	6,  // 30: holdfast.node.v1.Shards.Verify:output_type -> holdfast.node.v1.Verified
+	16, // 31: holdfast.node.v1.Shards.Prefetch:output_type -> holdfast.node.v1.Empty
+	9,  // 32: holdfast.node.v1.Shards.Scrub:output_type -> holdfast.node.v1.ScrubStep
+	12, // 33: holdfast.node.v1.Shards.Digests:output_type -> holdfast.node.v1.ShardDigests
+	16, // 34: holdfast.node.v1.Shards.Delete:output_type -> holdfast.node.v1.Empty
+	15, // 35: holdfast.node.v1.Shards.List:output_type -> holdfast.node.v1.Specs
+	18, // 36: holdfast.node.v1.Shards.Drives:output_type -> holdfast.node.v1.Statuses
+	16, // 37: holdfast.node.v1.Snapshots.Send:output_type -> holdfast.node.v1.Empty
+	27, // [27:38] is the sub-list for method output_type
+	16, // [16:27] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_node_proto_init() }
@@ -1536,7 +1755,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

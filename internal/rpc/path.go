@@ -1,0 +1,98 @@
+package rpc
+
+import (
+	"context"
+	"maps"
+	"net"
+	"syscall"
+	"time"
+
+	"holdfast/internal/netutil"
+)
+
+// Path describes how the connections to a peer are established. The zero value is a direct
+// connection.
+type Path struct {
+	// Small limits the TCP segments in both directions to smallSegment bytes, for a link that drops
+	// large packets.
+	Small bool
+	// Relay, if not empty, is the address of the node that forwards the connections.
+	Relay string
+}
+
+// smallSegment is the segment size that every IPv4 host must accept (RFC 9293, section 3.7.1).
+const smallSegment = 536
+
+type segmentLimitKey struct{}
+
+// SegmentLimit returns the maximum TCP segment size that a Pool's dial function must apply, or 0 if
+// there is no limit.
+func SegmentLimit(ctx context.Context) int {
+	limit, _ := ctx.Value(segmentLimitKey{}).(int)
+	return limit
+}
+
+// tcpDialer returns the default dial function of a Pool.
+func tcpDialer(timeout time.Duration) func(context.Context, string) (net.Conn, error) {
+	dialer := net.Dialer{Timeout: timeout, ControlContext: func(ctx context.Context, _, _ string, c syscall.RawConn) error {
+		if limit := SegmentLimit(ctx); limit > 0 {
+			return netutil.LimitSegments(c, limit)
+		}
+		return nil
+	}}
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		return dialer.DialContext(ctx, "tcp", address)
+	}
+}
+
+// SetPath makes new calls to address use path. Calls in progress continue on their connections.
+func (p *Pool) SetPath(address string, path Path) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	paths := maps.Clone(*p.paths.Load())
+	if paths[address] = path; path == (Path{}) {
+		delete(paths, address)
+	}
+	p.paths.Store(&paths)
+}
+
+func (p *Pool) path(address string) Path { return (*p.paths.Load())[address] }
+
+// Redial makes the next unary call to address open a new connection.
+func (p *Pool) Redial(address string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if key := (linkKey{address, 0}); p.links[key] != nil {
+		p.dropLink(key, p.links[key])
+	}
+}
+
+// WithPath returns a separate Pool that uses path for address, so that the path can be tested without
+// affecting other calls. The caller must close it.
+func (p *Pool) WithPath(address string, path Path) *Pool {
+	test := NewPool(p.identity, p.dialSocket)
+	test.paths.Store(p.paths.Load())
+	test.SetPath(address, path)
+	return test
+}
+
+// OnFailure sets the function that is called when a connection to an address cannot be established,
+// or a transfer times out. It must not block.
+func (p *Pool) OnFailure(report func(address string)) { p.onFailure.Store(&report) }
+
+func (p *Pool) reportFailure(address string) {
+	if report := p.onFailure.Load(); report != nil {
+		(*report)(address)
+	}
+}
+
+// connect returns a connection to address on which no handshake has started.
+func (p *Pool) connect(ctx context.Context, address string, path Path) (net.Conn, error) {
+	switch {
+	case path.Relay != "":
+		return p.openTunnel(ctx, path.Relay, address)
+	case path.Small:
+		ctx = context.WithValue(ctx, segmentLimitKey{}, smallSegment)
+	}
+	return p.dialSocket(ctx, address)
+}
