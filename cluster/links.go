@@ -34,7 +34,8 @@ type LinkView struct {
 // linkReport holds the broken links of one node, as last received from it.
 type linkReport struct {
 	broken []*nodepb.Link
-	// The node's reports have arrived without a gap from first to last.
+	run    int64 // see nodepb.Links.StartedNs
+	// The reports of this run have arrived without a gap from first to last.
 	first, last time.Time
 }
 
@@ -84,8 +85,8 @@ func (s *directoryState) recordLinks(links *nodepb.Links) {
 	}
 	now := s.d.cfg.Now()
 	r, ok := s.freshReport(n)
-	if !ok {
-		r.first = now
+	if !ok || r.run != links.GetStartedNs() {
+		r.run, r.first = links.GetStartedNs(), now
 	}
 	r.broken, r.last = links.GetBroken(), now
 	s.reports[n] = r
@@ -107,7 +108,7 @@ func (s *directoryState) freshReport(n id.Node) (linkReport, bool) {
 // ownLinks returns the links from this node that do not work normally.
 func (s *directoryState) ownLinks(v *View) *nodepb.Links {
 	self := s.d.cfg.Self.ID
-	own, lastBeacon := &nodepb.Links{Node: self[:]}, map[id.Node]time.Time{}
+	own, lastBeacon := &nodepb.Links{Node: self[:], StartedNs: s.started.UnixNano()}, map[id.Node]time.Time{}
 	for _, m := range s.members {
 		lastBeacon[m.ID] = m.LastBeacon
 	}
@@ -146,9 +147,9 @@ func (s *directoryState) linkViews(own *nodepb.Links) []LinkView {
 			to, _ := id.FromBytes[id.Node](l.Peer)
 			pair, view := nodePair{from, to}, LinkView{From: from, To: to, Fault: LosesTCP}
 			view.Relay, _ = id.FromBytes[id.Node](l.Relay)
-			if _, running := reports[to]; running && l.Unreachable {
+			if target, running := reports[to]; running && l.Unreachable {
 				since[pair] = cmp.Or(s.unreachableSince[pair], now)
-				view.Unreachable = now.Sub(since[pair]) >= faultDelayPolls*s.currentPollInterval()
+				view.Unreachable = min(now.Sub(since[pair]), now.Sub(target.first)) >= faultDelayPolls*s.currentPollInterval()
 			}
 			if l.Small {
 				view.Fault = LosesLargePackets

@@ -117,6 +117,19 @@ func TestWriteMovesOffUnreachableNode(t *testing.T) {
 	}
 }
 
+func TestRewriteAvoidsFailedDrivesBeforePlacerKnows(t *testing.T) {
+	withFakeClock(t, func(t *testing.T) {
+		o := newNodeOutage(t)
+		o.cfg.PlaceAvoiding = func(_ id.Data, _ int64, failed []id.Drive) (erasure.Scheme, []id.Drive, []id.Drive) {
+			return erasure.Scheme{K: 2, M: 2}, slices.DeleteFunc(slices.Clone(o.placer.drives), func(d id.Drive) bool { return slices.Contains(failed, d) }), nil
+		}
+		o.start(nodetest.Commit, 0, time.Hour)
+		body := o.randomBytes(900 << 10)
+		o.put("k", body, nil)
+		o.wantData("k", body, nil, 0)
+	})
+}
+
 // An unreachable drive may still commit a shard of the first attempt, so that shard must not have
 // the name of a shard of the result.
 func TestRewrittenDataHasNewID(t *testing.T) {

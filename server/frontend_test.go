@@ -1,8 +1,11 @@
 package server
 
 import (
+	"context"
+	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -78,6 +81,31 @@ func TestMinIOHealthChecks(t *testing.T) {
 	w := httptest.NewRecorder()
 	if f.ServeHTTP(w, httptest.NewRequest("GET", "/minio/health/cluster", nil)); w.Code != 200 {
 		t.Errorf("ready: %d", w.Code)
+	}
+}
+
+func TestMinIOClusterProbesReportQuorum(t *testing.T) {
+	f := &frontend{operations: newTestOpsHandler()}
+	for _, c := range []struct {
+		failing string // the checks that fail
+		want    [4]int
+	}{
+		{"", [4]int{200, 200, 200, 200}},
+		{"true true", [4]int{200, 200, 412, 200}},
+		{"true false, true true, false true", [4]int{503, 200, 412, 412}},
+	} {
+		f.operations.checkQuorum = func(_ context.Context, writes, maintenance bool) ([]string, bool) {
+			if strings.Contains(c.failing, fmt.Sprint(writes, maintenance)) {
+				return []string{"no quorum"}, true
+			}
+			return nil, true
+		}
+		for i, suffix := range []string{"", "/read", "?maintenance=true", "/read?maintenance=true"} {
+			w := httptest.NewRecorder()
+			if f.ServeHTTP(w, httptest.NewRequest("GET", "/minio/health/cluster"+suffix, nil)); w.Code != c.want[i] {
+				t.Errorf("failing %q: cluster%s returns %d", c.failing, suffix, w.Code)
+			}
+		}
 	}
 }
 

@@ -60,9 +60,16 @@ type fakeSources struct {
 	sources []replica.Source
 	tried   []string
 	damaged string
+	// timeouts is the number of searches that time out before the next one succeeds.
+	timeouts int
 }
 
 func (f *fakeSources) Sources(context.Context) []replica.DriveSources {
+	if f.timeouts > 0 {
+		f.timeouts--
+		time.Sleep(5 * time.Second)
+		return nil
+	}
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return []replica.DriveSources{{Drive: id.Drive{1}, Sources: f.sources}, {Damaged: f.damaged}}
@@ -125,6 +132,21 @@ func TestRestoreFallsBackOnlyWithinConfirmedLoss(t *testing.T) {
 			restored := slices.Contains(f.tried, "valid") || c.first == "busy"
 			if strings.Join(f.tried, " ") != c.want || (report.RestoreError == "") != (restored || c.unsearched) {
 				t.Errorf("%+v: tried %v, report %+v", c, f.tried, report)
+			}
+		})
+	}
+}
+
+func TestSlowSearchDoesNotInvalidateCode(t *testing.T) {
+	for timeouts, want := range map[int]error{3: nil, 100: errUnsearched} {
+		synctest.Test(t, func(t *testing.T) {
+			f := &fakeSources{sources: []replica.Source{storedCopy(replica.Backup, "valid", 50)}}
+			f.status = raftgroup.Status{Groups: make([]raftgroup.GroupStatus, 1), Drives: []raftgroup.DriveStatus{{Drive: id.Drive{1}}}}
+			r := New(Config{Groups: f, Sources: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+			report, _ := r.FindLosses(t.Context())
+			f.timeouts = timeouts
+			if _, err := r.Revive(t.Context(), report.Code); !errors.Is(err, want) || (len(f.tried) == 1) != (want == nil) {
+				t.Errorf("after %d timeouts: tried %v, error %v", timeouts, f.tried, err)
 			}
 		})
 	}

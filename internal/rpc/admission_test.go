@@ -38,10 +38,11 @@ func rosterNodes(t *testing.T, isOldMember func() bool) func(id.Node, *roster.Co
 		server, err := rpc.NewServer(identity, rpc.ServerConfig{})
 		check(err)
 		check(server.HandleForMembers("test", t, rpc.UnaryJSON("Echo", func(_ *testing.T, _ context.Context, n int) (int, error) { return n, nil })))
+		pool := rpc.NewPool(identity, nil)
+		check(server.HandleRelay(pool, func(string) bool { return true }))
 		l, err := net.Listen("tcp", "127.0.0.1:0")
 		check(err)
 		go func() { _ = server.Serve(l) }()
-		pool := rpc.NewPool(identity, nil)
 		t.Cleanup(func() {
 			pool.Close()
 			server.Stop(t.Context())
@@ -66,6 +67,33 @@ func TestCloneIsReportedAfterExchangeOfVerdicts(t *testing.T) {
 		}
 	}
 	t.Error("the clone is not reported")
+}
+
+// The target cannot reach the original directly, and a clone is admitted if the original does not respond.
+func TestRelayedCloneIsCheckedThroughRelay(t *testing.T) {
+	start, always := rosterNodes(t, func() bool { return false }), func(string) bool { return true }
+	noProbe := func(context.Context, string) (roster.Greeting, error) { return roster.Greeting{}, net.ErrClosed }
+	_, relay, _ := start(id.Node{3}, &roster.Config{Self: roster.Process{ID: "3", Node: "c"}, IsJoinAddress: always, Probe: noProbe})
+	cfg := roster.Config{Self: roster.Process{ID: "2", Node: "b", Address: "original:1", Storage: true}, IsJoinAddress: always, Probe: noProbe}
+	original, originalAddress, originalRoster := start(id.Node{2}, &cfg)
+	clone, _, cloneRoster := start(id.Node{2}, &cfg)
+	originalRoster.SetReady()
+	cloneRoster.SetReady()
+	var targetPool atomic.Pointer[rpc.Pool]
+	pool, target, _ := start(id.Node{1}, &roster.Config{Self: roster.Process{ID: "1", Node: "a"}, IsJoinAddress: always,
+		Probe: func(ctx context.Context, _ string) (roster.Greeting, error) {
+			return targetPool.Load().Identify(ctx, originalAddress)
+		}})
+	targetPool.Store(pool)
+	pool.SetPath(originalAddress, rpc.Path{Relay: "no port"})
+	original.SetPath(target, rpc.Path{Relay: relay})
+	clone.SetPath(target, rpc.Path{Relay: relay})
+	if err := original.Greet(t.Context(), target); err != nil {
+		t.Errorf("the original is rejected: %v", err)
+	}
+	if clone.Greet(t.Context(), target) == nil {
+		t.Error("the clone is admitted")
+	}
 }
 
 func TestPeerWithoutRosterMustBeGossipMember(t *testing.T) {

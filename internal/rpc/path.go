@@ -49,14 +49,22 @@ func tcpDialer(timeout time.Duration) func(context.Context, string) (net.Conn, e
 func (p *Pool) SetPath(address string, path Path) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	paths := maps.Clone(*p.paths.Load())
+	paths := map[string]Path{}
+	if old := p.paths.Load(); old != nil {
+		maps.Copy(paths, *old)
+	}
 	if paths[address] = path; path == (Path{}) {
 		delete(paths, address)
 	}
 	p.paths.Store(&paths)
 }
 
-func (p *Pool) path(address string) Path { return (*p.paths.Load())[address] }
+func (p *Pool) path(address string) Path {
+	if paths := p.paths.Load(); paths != nil {
+		return (*paths)[address]
+	}
+	return Path{}
+}
 
 // Redial makes the next unary call to address open a new connection.
 func (p *Pool) Redial(address string) {

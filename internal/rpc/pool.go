@@ -60,9 +60,7 @@ func NewPool(identity *Identity, dial func(ctx context.Context, address string) 
 	if dial == nil {
 		dial = tcpDialer(identity.cfg.PeerTimeout)
 	}
-	p := &Pool{identity: identity, dialSocket: dial, links: map[linkKey]*link{}, idle: map[streamKey][]idleStream{}, swept: identity.cfg.Now()}
-	p.paths.Store(&map[string]Path{})
-	return p
+	return &Pool{identity: identity, dialSocket: dial, links: map[linkKey]*link{}, idle: map[streamKey][]idleStream{}, swept: identity.cfg.Now()}
 }
 
 // Conn returns a client for the peer at address (host:port). The client connects lazily, reconnects

@@ -34,7 +34,7 @@ func TestIsStalled(t *testing.T) {
 		{"starved", ms, 600 * ms, nil, true},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p := &Pool{connect: func(context.Context, string) (net.Conn, error) {
+			p := &Pool{dialSocket: func(context.Context, string) (net.Conn, error) {
 				time.Sleep(c.roundTrip)
 				if c.dialErr != nil {
 					return nil, c.dialErr
@@ -56,7 +56,7 @@ func TestIsStalledOverTCP(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer listener.Close()
-	p := &Pool{connect: func(ctx context.Context, address string) (net.Conn, error) {
+	p := &Pool{dialSocket: func(ctx context.Context, address string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, "tcp", address)
 	}}
 	if !p.IsStalled(t.Context(), listener.Addr().String()) {

@@ -1350,6 +1350,7 @@ type Links struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          []byte                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"` // 16-byte node ID
 	Broken        []*Link                `protobuf:"bytes,2,rep,name=broken,proto3" json:"broken,omitempty"`
+	StartedNs     int64                  `protobuf:"varint,3,opt,name=started_ns,json=startedNs,proto3" json:"started_ns,omitempty"` // differs for each run of the node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1396,6 +1397,13 @@ func (x *Links) GetBroken() []*Link {
 		return x.Broken
 	}
 	return nil
+}
+
+func (x *Links) GetStartedNs() int64 {
+	if x != nil {
+		return x.StartedNs
+	}
+	return 0
 }
 
 // Link describes a node's link to one peer.
@@ -1632,10 +1640,12 @@ const file_node_proto_rawDesc = "" +
 	"\apadding\x18> \x01(\fR\apadding\"O\n" +
 	"\x04Poll\x12-\n" +
 	"\x05links\x18\x01 \x01(\v2\x17.holdfast.node.v1.LinksR\x05links\x12\x18\n" +
-	"\apadding\x18\x02 \x01(\fR\apadding\"K\n" +
+	"\apadding\x18\x02 \x01(\fR\apadding\"j\n" +
 	"\x05Links\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x12.\n" +
-	"\x06broken\x18\x02 \x03(\v2\x16.holdfast.node.v1.LinkR\x06broken\"\x7f\n" +
+	"\x06broken\x18\x02 \x03(\v2\x16.holdfast.node.v1.LinkR\x06broken\x12\x1d\n" +
+	"\n" +
+	"started_ns\x18\x03 \x01(\x03R\tstartedNs\"\x7f\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04peer\x18\x01 \x01(\fR\x04peer\x12 \n" +
 	"\vunreachable\x18\x02 \x01(\bR\vunreachable\x12\x14\n" +
