@@ -8,7 +8,8 @@
 // outage does not move shards away and back. [Cluster.Next] takes the first step that is possible:
 //
 //  1. Rebuild the shards that have no drive, under the current scheme.
-//  2. Move a shard off a draining drive.
+//  2. Move a shard off a draining drive. This is the only step for data with fewer than k shards
+//     online. Its shards are kept, because the missing drives can return.
 //  3. Re-encode with the policy's scheme.
 //  4. Move a shard so that the data comes closer to tolerating as many failures as its goal.
 //  5. If the policy's scheme does not fit, re-encode with its parity but fewer data shards, provided

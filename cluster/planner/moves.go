@@ -126,11 +126,22 @@ func (p *plan) bestMove(from func(*Drive) bool, to func(source, d *Drive) bool, 
 func anyDrive(_, _ *Drive) bool { return true }
 func isOnline(d *Drive) bool    { return d.Online }
 
-// drain moves a shard off a draining drive. If the drive is offline, the move has to rebuild the
-// shard. All other moves wait for their source, because copying is cheaper.
-func (p *plan) drain() (Step, bool) {
+// drain moves a shard off a draining drive, to a drive that none of the rebuilds needs. A copy needs no
+// other shard, so the data does not have to be readable.
+//
+// If the drive is offline, the move has to rebuild the shard from more than k others. Such a move needs
+// canRebuild, and comes last, so that its failure delays no copy. All other moves wait for their source,
+// because copying is cheaper.
+func (p *plan) drain(rebuilds []Assignment, canRebuild bool) (Step, bool) {
 	const unlimited = 1 << 30
-	return p.bestMove(func(d *Drive) bool { return d.State == Leaving }, anyDrive, unlimited, true)
+	to := func(_, d *Drive) bool {
+		return !slices.ContainsFunc(rebuilds, func(a Assignment) bool { return a.To == d.ID })
+	}
+	step, ok := p.bestMove(func(d *Drive) bool { return isLeaving(d) && d.Online }, to, unlimited, true)
+	if !ok && canRebuild {
+		return p.bestMove(isLeaving, to, unlimited, true)
+	}
+	return step, ok
 }
 
 // spreadOut makes a move toward the tolerance of the goal, even if the goal's own drives are unavailable.

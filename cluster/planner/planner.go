@@ -51,6 +51,17 @@ type Step struct {
 	// the drives that the data will be on after those moves.
 	Misplaced []int
 	Goal      []id.Drive
+	// Drain is the move off a draining drive that a Rebuild postpones, if there is one.
+	Drain []Assignment
+}
+
+// SkipRebuild returns the move that s postpones, or s if there is none. It is meant for a rebuild that
+// makes no progress, for example because shards are corrupt, which the planner cannot see.
+func (s Step) SkipRebuild() Step {
+	if s.Drain != nil {
+		s.Action, s.Moves, s.Drain = Move, s.Drain, nil
+	}
+	return s
 }
 
 // plan holds what Next knows about one data ID.
@@ -124,19 +135,23 @@ func (p *plan) misplaced() (shards []int) {
 
 // choose tries the steps in the order of the package comment.
 func (p *plan) choose(misplaced []int) Step {
-	missing := p.Missing(p.ref)
-	online := p.countShards(func(d *Drive) bool { return d.Online })
-	switch k := p.ref.Layout.K; {
+	k, online := p.ref.Layout.K, p.countShards(isOnline)
+	var rebuilds []Assignment
+	if online >= k {
+		rebuilds = p.rebuildTargets(p.Missing(p.ref))
+	}
+	drain, canDrain := p.drain(rebuilds, online > k && len(rebuilds) == 0)
+	switch {
+	case len(rebuilds) > 0 && canDrain:
+		return Step{Action: Rebuild, Urgent: true, Moves: rebuilds, Drain: drain.Moves}
+	case len(rebuilds) > 0:
+		return Step{Action: Rebuild, Urgent: true, Moves: rebuilds}
+	case canDrain:
+		return drain
 	case p.countShards(func(d *Drive) bool { return d.Online || d.State != Lost }) < k:
 		return blocked(Unreadable)
 	case online < k:
 		return blocked(Offline)
-	}
-	if moves := p.rebuildTargets(missing); len(moves) > 0 {
-		return Step{Action: Rebuild, Urgent: true, Moves: moves}
-	}
-	if step, ok := p.drain(); ok {
-		return step
 	}
 	var direct Step
 	if p.pending {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
@@ -19,6 +21,8 @@ type world struct {
 	policy erasure.Policy
 	drives []Drive
 	refs   []fanout.Ref
+	// rebuildsFail is set if corrupt shards, which the planner cannot see, prevent all rebuilds.
+	rebuildsFail bool
 }
 
 func (w *world) cluster() *Cluster { return New(w.policy, slices.Clone(w.drives)) }
@@ -131,7 +135,7 @@ func (w *world) goal(ref fanout.Ref) fanout.Ref {
 }
 
 // apply carries out a step, and checks that it is safe.
-func (w *world) apply(t *testing.T, ref fanout.Ref, step Step) fanout.Ref {
+func (w *world) apply(t rapid.TB, ref fanout.Ref, step Step) fanout.Ref {
 	t.Helper()
 	after := step.To
 	if step.Action != Reencode {
@@ -161,15 +165,28 @@ func (w *world) apply(t *testing.T, ref fanout.Ref, step Step) fanout.Ref {
 	return after
 }
 
+// succeeds reports whether a step can be carried out. A move from an offline drive is a rebuild that
+// needs an extra shard for verification.
+func (w *world) succeeds(ref fanout.Ref, step Step) bool {
+	if step.Action == Move {
+		return w.drive(ref.Drives[step.Moves[0].Index]).Online || !w.rebuildsFail && w.countDrives(ref.Drives, isOnline) > ref.Layout.K
+	}
+	return step.Action == Reencode || step.Action == Rebuild && !w.rebuildsFail
+}
+
 // settle runs the planner to a fixed point, and returns the number of steps of each kind. Replaced
 // shards are deleted only when nothing else can happen.
-func (w *world) settle(t *testing.T) map[Action]int {
+func (w *world) settle(t rapid.TB) map[Action]int {
 	t.Helper()
 	steps := map[Action]int{}
 	for range 500 {
 		changed := false
 		for i, ref := range w.refs {
-			if step := w.cluster().Next(ref); step.Action != Nothing && step.Action != Blocked {
+			step := w.cluster().Next(ref)
+			if w.rebuildsFail {
+				step = step.SkipRebuild()
+			}
+			if w.succeeds(ref, step) {
 				w.refs[i], changed = w.apply(t, ref, step), true
 				steps[step.Action]++
 			}
@@ -260,7 +277,7 @@ func (w *world) helpfulAction(ref fanout.Ref, reason Reason) string {
 			case from.State == Lost && d.Free >= size:
 				return fmt.Sprintf("rebuild shard %d on %s", i, d.ID)
 			case from.State == Lost || d.room() < size || !now.covers(floor):
-			case from.State == Leaving, from.Online && now.covers(start) && !start.covers(lowest(now, w.tolerates(own))):
+			case from.State == Leaving && (from.Online || online > ref.Layout.K), from.Online && now.covers(start) && !start.covers(lowest(now, w.tolerates(own))):
 				return fmt.Sprintf("move shard %d to %s", i, d.ID)
 			}
 		}

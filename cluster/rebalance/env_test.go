@@ -318,6 +318,7 @@ type fakeRepairs struct {
 	mu      sync.Mutex
 	queued  map[id.Data]int
 	overdue []id.Drive
+	busy    atomic.Bool
 }
 
 func (f *fakeRepairs) Queue(_ context.Context, _ uint32, ids [][]byte) error {
@@ -339,7 +340,7 @@ func (f *fakeRepairs) countQueued() int {
 }
 
 func (f *fakeRepairs) SetUnplaceable(uint32, int64) {}
-func (f *fakeRepairs) IsBusy(uint32) bool           { return false }
+func (f *fakeRepairs) IsBusy(uint32) bool           { return f.busy.Load() }
 func (f *fakeRepairs) Overdue() []id.Drive          { return f.overdue }
 
 // start runs a Rebalancer until stop is called.

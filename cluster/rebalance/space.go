@@ -118,7 +118,8 @@ func (l *spaceLedger) hasRoomFunc() func(id.Drive) bool {
 
 // claim returns the next step for ref. If wanted returns true for the step, claim sets aside its space
 // and returns a function, which must be called with the outcome. Otherwise the function is nil.
-func (l *spaceLedger) claim(ref fanout.Ref, wanted func(*planner.Step) bool) (step planner.Step, release func(done bool)) {
+// If skipRebuild is set, a drain does not wait for a rebuild.
+func (l *spaceLedger) claim(ref fanout.Ref, skipRebuild bool, wanted func(*planner.Step) bool) (step planner.Step, release func(done bool)) {
 	set, now := l.r.driveSets.Current(), l.r.cfg.Now()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -128,7 +129,10 @@ func (l *spaceLedger) claim(ref fanout.Ref, wanted func(*planner.Step) bool) (st
 		l.mu.Lock()
 		l.cluster, l.from, l.at, l.led = c, set, now, led
 	}
-	if step = l.cluster.Next(ref); !wanted(&step) {
+	if step = l.cluster.Next(ref); skipRebuild {
+		step = step.SkipRebuild()
+	}
+	if !wanted(&step) {
 		return step, nil
 	}
 	written, freed := step.Space(ref)

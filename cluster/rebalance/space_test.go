@@ -52,7 +52,7 @@ func TestNodeUsesOnlyItsShareOfUnreportedSpace(t *testing.T) {
 		must(t, err)
 		started := 0
 		for ; started <= shardsThatFit; started++ {
-			step, release := r.space.claim(ref, isWork)
+			step, release := r.space.claim(ref, false, isWork)
 			if release == nil {
 				if step.Reason != planner.Reclaiming {
 					t.Errorf("step = %+v, want it to wait", step)

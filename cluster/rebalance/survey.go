@@ -23,6 +23,9 @@ type survey struct {
 	stale    bool          // the survey is partial, or the cluster changed during it
 	finished time.Time
 	took     time.Duration
+	// repairStalled is set if an earlier survey has queued the rebuilds, and repair is not busy with
+	// them. Those that remain may never succeed, so drains no longer wait for them.
+	repairStalled bool
 
 	steps, urgent int64 // data IDs that can be moved or re-encoded, and those of them that are urgent
 	unfinished    int64 // data IDs that may make progress without a change of the cluster
@@ -50,6 +53,7 @@ func (s *groupScan) survey(ctx context.Context, state *clusterState) error {
 		s.position.Lost, s.position.Surveyed = lost, nil
 	}
 	v := &survey{state: state, settled: state.stable, partial: s.position.Surveyed != nil, counts: newCounts()}
+	v.repairStalled = s.failures > 0 && !r.cfg.Repairs.IsBusy(s.group)
 	s.next, s.retryAt = surveying, time.Time{}
 	if err := s.fillSurvey(ctx, v); err != nil {
 		if !isInterruption(err) {
@@ -124,13 +128,17 @@ func (v *survey) add(drives *shardmove.DriveSet, ref fanout.Ref, step *planner.S
 	case step.Action == planner.Nothing:
 		return false
 	case step.Action == planner.Rebuild:
-		v.unfinished++
+		if v.unfinished++; v.repairStalled && step.Drain != nil {
+			v.steps, v.urgent = v.steps+1, v.urgent+1
+		}
 		return true
 	case isWork(step), step.Reason == planner.Reclaiming:
 		if v.unfinished, v.steps = v.unfinished+1, v.steps+1; step.Urgent {
 			v.urgent++
 		}
 	case step.Reason == planner.NoSpace, step.Reason == planner.Offline: // a hung drive recovers without notice
+		v.unfinished++
+	case step.Reason == planner.Unreadable && len(step.Misplaced) > 0: // a drain may only lack space
 		v.unfinished++
 	}
 	if !slices.ContainsFunc(ref.Drives, isLost) {

@@ -128,8 +128,8 @@ func (p *pass) startPage(ctx, steps context.Context, page []fanout.Ref) error {
 		return isWork(step) && (step.Urgent || !p.urgentOnly) && !r.waitsForStandbys(p.group, step)
 	}
 	for _, ref := range page {
-		step, release := r.space.claim(ref, wanted)
-		for ; step.Reason == planner.Reclaiming; step, release = r.space.claim(ref, wanted) {
+		step, release := r.space.claim(ref, p.last.repairStalled, wanted)
+		for ; step.Reason == planner.Reclaiming; step, release = r.space.claim(ref, p.last.repairStalled, wanted) {
 			if err := errors.Join(p.startBatch(ctx, steps), jobs.Pace(ctx, r.cfg.pollInterval)); err != nil {
 				return err
 			}
@@ -258,7 +258,7 @@ func (p *pass) moveData(ctx context.Context, ref fanout.Ref, step planner.Step, 
 		}
 		ref.Drives = append(ref.Drives[:0:0], ref.Drives...)
 		ref.Drives[m.index] = m.to
-		step, release = r.space.claim(ref, func(s *planner.Step) bool { return s.Action == planner.Move && (s.Urgent || !p.urgentOnly) })
+		step, release = r.space.claim(ref, p.last.repairStalled, func(s *planner.Step) bool { return s.Action == planner.Move && (s.Urgent || !p.urgentOnly) })
 	}
 }
 
