@@ -207,6 +207,8 @@ func (r *Report) render() string {
 	}
 	if len(r.failures) > 0 {
 		row("verdict", FailedPrefix+" %s", strings.Join(r.failures, "\n            "))
+	} else if len(r.skipped) > 0 {
+		row("verdict", "ok, except for what was skipped")
 	} else {
 		row("verdict", "ok")
 	}
