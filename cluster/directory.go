@@ -126,6 +126,7 @@ type Directory struct {
 	wake          chan struct{} // capacity 1; requests a new snapshot
 	failures      chan string   // see ReportFailure
 	reports       chan *nodepb.Links
+	incomingPolls atomic.Uint64
 
 	mu    sync.Mutex
 	local []node.Drive

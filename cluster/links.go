@@ -19,6 +19,8 @@ const (
 	LosesTCP          LinkFault = "tcp"           // connections fail, but UDP packets arrive
 	LosesLargePackets LinkFault = "large-packets" // in either direction
 	LosesUDP          LinkFault = "udp"
+	// Unstable is the fault of a link that flaps, or has just been repaired.
+	Unstable LinkFault = "unstable"
 )
 
 // LinkView describes one direction of a broken link between two running nodes.
@@ -67,6 +69,7 @@ const (
 // ExchangeLinks records the links that another node has sent with its poll, and returns this node's
 // links. It does not block.
 func (d *Directory) ExchangeLinks(theirs *nodepb.Links) *nodepb.Links {
+	d.incomingPolls.Add(1)
 	select {
 	case d.reports <- theirs:
 	default: // the next poll repeats them
@@ -116,7 +119,7 @@ func (s *directoryState) ownLinks(v *View) *nodepb.Links {
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
 		path := s.pathTo(n.PeerAddress)
-		l := &nodepb.Link{Peer: n.ID[:], Unreachable: !n.Alive && n.Storage, Small: n.Alive && path.Small}
+		l := &nodepb.Link{Peer: n.ID[:], Unreachable: !n.Alive && n.Storage, Small: n.Alive && path.Small, Unstable: s.isUnstable(n.PeerAddress)}
 		if n.Alive && path.Relay != "" {
 			if relay := v.nodeAt(path.Relay); relay != nil {
 				l.Relay = relay.ID[:]
@@ -140,6 +143,11 @@ func (s *directoryState) linkViews(own *nodepb.Links) []LinkView {
 			reports[n] = r
 		}
 	}
+	for _, m := range s.members {
+		if m.Left { // the node polls until it has stopped, but is no longer polled
+			delete(reports, m.ID)
+		}
+	}
 	now, since := s.d.cfg.Now(), map[nodePair]time.Time{}
 	links := map[nodePair]LinkView{}
 	for from, report := range reports {
@@ -151,7 +159,9 @@ func (s *directoryState) linkViews(own *nodepb.Links) []LinkView {
 				since[pair] = cmp.Or(s.unreachableSince[pair], now)
 				view.Unreachable = min(now.Sub(since[pair]), now.Sub(target.first)) >= faultDelayPolls*s.currentPollInterval()
 			}
-			if l.Small {
+			if l.Unstable {
+				view.Fault = Unstable
+			} else if l.Small {
 				view.Fault = LosesLargePackets
 			}
 			if l.Small || len(l.Relay) > 0 || view.Unreachable {
@@ -170,7 +180,7 @@ func addUDPFaults(links map[nodePair]LinkView, reports map[id.Node]linkReport) (
 		for _, l := range report.broken {
 			from, _ := id.FromBytes[id.Node](l.Peer)
 			switch view, found := links[nodePair{from, to}]; {
-			case !l.NoUdp:
+			case !l.NoUdp || view.Fault == Unstable:
 			case found && view.Fault == LosesTCP:
 				view.Fault = LosesAll
 				links[nodePair{from, to}] = view
@@ -190,8 +200,19 @@ func addUDPFaults(links map[nodePair]LinkView, reports map[id.Node]linkReport) (
 	return all
 }
 
-// isShutOut reports whether this node reaches other storage nodes, but none of them reaches this node.
-func (v *View) isShutOut(self id.Node) bool {
+// isShutOut returns the value of View.ShutOut. Once set, it is cleared only after a poll has arrived,
+// because a peer that restarts needs some time to report the link again.
+func (s *directoryState) isShutOut(v *View) bool {
+	polls := s.d.incomingPolls.Load()
+	if v.noPeerReaches(s.d.cfg.Self.ID) {
+		s.pollsAtShutOut = polls
+		return true
+	}
+	return s.previous != nil && s.previous.view.ShutOut && polls == s.pollsAtShutOut
+}
+
+// noPeerReaches reports whether this node reaches other storage nodes, but none of them reaches it.
+func (v *View) noPeerReaches(self id.Node) bool {
 	peers := 0
 	for i := range v.Nodes {
 		if n := &v.Nodes[i]; n.Storage && n.Alive && !n.Local {

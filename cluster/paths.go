@@ -8,6 +8,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/rpc"
 	"holdfast/internal/wait"
+	"holdfast/proto/metapb"
 )
 
 // Paths controls how this node connects to the other nodes.
@@ -45,6 +46,7 @@ type pathState struct {
 	searching    bool
 	lastSearch   time.Time
 	testing      bool      // a probe of the direct path is in flight
+	lastWorked   time.Time // the last such probe that succeeded
 	workingSince time.Time // the first such probe, or the last one that failed
 }
 
@@ -75,8 +77,12 @@ func (v *View) nodeAt(address string) (found *NodeView) {
 	return found
 }
 
-// IsPeerAddress reports whether another node of the cluster has the address.
-func (d *Directory) IsPeerAddress(address string) bool { return d.View().nodeAt(address) != nil }
+// IsPeerAddress reports whether another node of the cluster has the address. A node that was removed
+// counts only while it is running.
+func (d *Directory) IsPeerAddress(address string) bool {
+	n := d.View().nodeAt(address)
+	return n != nil && (n.Alive || n.State != metapb.Node_GONE)
+}
 
 // searchPath starts a search for a working path to address, unless one has run recently.
 func (s *directoryState) searchPath(ctx context.Context, address string) {
@@ -132,6 +138,12 @@ func (s *directoryState) pathTo(address string) rpc.Path {
 		return p.current
 	}
 	return rpc.Path{}
+}
+
+// isUnstable reports whether the direct path to address is unused although it has worked recently.
+func (s *directoryState) isUnstable(address string) bool {
+	p := s.paths[address]
+	return p != nil && p.current != rpc.Path{} && p.lastWorked.After(p.switched) && s.d.cfg.Now().Sub(p.lastWorked) < stablePeriod
 }
 
 // hasSwitchedPath reports whether the path to address has changed after the given time.
@@ -193,6 +205,9 @@ func (s *directoryState) handlePathResult(ctx context.Context, result pathResult
 	} else {
 		if p.testing = false; result.err != nil || p.workingSince.IsZero() {
 			p.workingSince = now
+		}
+		if result.err == nil {
+			p.lastWorked = now
 		}
 		if now.Sub(p.workingSince) < stablePeriod {
 			return

@@ -144,7 +144,9 @@ func (g meshGossip) SendBeacons() {
 	for name, peer := range m.nodes {
 		if f := m.faults[g.node.name+name]; peer != g.node && f != LosesAll && f != LosesUDP {
 			peer.fakeGossip.mu.Lock()
-			peer.members[nodeID(g.node.name)] = gossip.Member{Node: newStorageNode(g.node.name, ""), Alive: true, LastBeacon: time.Now()}
+			member := peer.members[nodeID(g.node.name)]
+			member.LastBeacon = time.Now()
+			peer.members[member.ID] = member
 			peer.fakeGossip.mu.Unlock()
 		}
 	}
@@ -219,7 +221,7 @@ func TestFlappingLinkStaysUnused(t *testing.T) {
 			advanceTime(8 * time.Second)
 			m.set("", "ab")
 			advanceTime(15 * time.Second)
-			m.want(t, "ab:tcp:c")
+			m.want(t, "ab:unstable:c")
 		}
 	})
 }
@@ -243,6 +245,13 @@ func TestStoppedOrSlowNodeHasNoBrokenLinks(t *testing.T) {
 		m.delay = 0
 		m.mu.Unlock()
 		advanceTime(2 * pollInterval)
+		for _, n := range []*meshNode{m.nodes["a"], m.nodes["b"]} {
+			n.update(func() {
+				n.members[nodeID("c")] = gossip.Member{Node: newStorageNode("c", ""), Left: true, Since: time.Now()}
+			})
+		}
+		m.set(LosesTCP, "ac", "bc")
+		watch("a slow shutdown")
 		m.nodes["c"].stop()
 		m.set(LosesAll, "ca", "cb")
 		watch("a stopped node")
@@ -265,6 +274,12 @@ func TestNodeBehindFirewallDoesNotRegisterAgain(t *testing.T) {
 			if state := m.group.drive(t, drive).State; state != metapb.Drive_GONE || !m.nodes["c"].View().ShutOut {
 				t.Errorf("%s: the drive is %v", fault, state)
 			}
+			m.nodes["b"].stop()
+			go m.nodes["b"].Run(t.Context(), m.group)
+			advanceTime(time.Minute)
+			if m.group.drive(t, drive).State != metapb.Drive_GONE {
+				t.Errorf("%s: the restart of a peer brings the drive back", fault)
+			}
 			m.set("", "ac", "bc")
 			advanceTime(15 * time.Second)
 			if m.want(t, ""); m.group.drive(t, drive).State != metapb.Drive_ACTIVE {
@@ -274,7 +289,7 @@ func TestNodeBehindFirewallDoesNotRegisterAgain(t *testing.T) {
 	}
 }
 
-func TestPlacementAvoidsNodesOfFailedDrives(t *testing.T) {
+func TestPlacementAvoidsFailedDrives(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		placer, failed := Placer{Directory: newMesh(t).nodes["a"].Directory}, driveID("drive-b")
 		if _, chosen, spares := placer.PlaceAvoiding(id.Data{1}, 1<<20, []id.Drive{failed}); slices.Contains(append(chosen, spares...), failed) {

@@ -26,8 +26,8 @@ type Placer struct {
 	avoid []id.Drive
 }
 
-// PlaceAvoiding chooses a scheme and drives for data as if the failed drives were offline, together with
-// the other drives of their nodes unless these are local. It requires a Directory.
+// PlaceAvoiding chooses a scheme and drives for data as if the failed drives were offline. The other
+// drives of their nodes stay in use, so that the shards remain spread. It requires a Directory.
 func (p Placer) PlaceAvoiding(data id.Data, length int64, failed []id.Drive) (scheme erasure.Scheme, chosen, spares []id.Drive) {
 	p.avoid = failed
 	scheme = p.SchemeFor(length)
@@ -40,13 +40,8 @@ func (p Placer) candidates() []placement.Candidate {
 	all := p.Directory.candidates()
 	if len(p.avoid) > 0 {
 		all = slices.Clone(all)
-	}
-	for _, failed := range p.avoid {
-		d := p.Directory.View().findDrive(failed)
 		for i := range all {
-			if all[i].ID == failed || d != nil && !d.Local && all[i].Node == d.Node {
-				all[i].Healthy = false
-			}
+			all[i].Healthy = all[i].Healthy && !slices.Contains(p.avoid, all[i].ID)
 		}
 	}
 	return all

@@ -54,7 +54,7 @@ func (s *directoryState) buildSnapshot() *snapshot {
 	}
 	links := s.ownLinks(v)
 	v.Links, v.MissedNodes = s.linkViews(links), s.missedNodes(v)
-	v.ShutOut = v.isShutOut(s.d.cfg.Self.ID)
+	v.ShutOut = s.isShutOut(v)
 	claims := s.resolveClaims(nodes)
 	v.Drives = s.driveViews(nodes, claims, v.ShutOut)
 	v.hasMetadataDrive = slices.ContainsFunc(v.Drives, func(d DriveView) bool { return d.Metadata && d.Alive && d.State == metapb.Drive_ACTIVE })

@@ -137,6 +137,11 @@ func (v *View) IsAlive(d id.Drive) bool {
 	return found != nil && found.Alive
 }
 
+// IsLocalOnline reports whether d is a local drive that works, even if other nodes cannot reach it.
+func (v *View) IsLocalOnline(d *DriveView) bool {
+	return d.Local && (d.Alive || v.ShutOut && !d.Status.Out)
+}
+
 // IsFallback reports whether d is a data drive in a cluster that has an active metadata drive.
 func (v *View) IsFallback(d id.Drive) bool {
 	return v.hasMetadataDrive && v.findDrive(d) != nil && !v.IsMetadata(d)

@@ -66,8 +66,6 @@ func (s *server) checkQuorum(ctx context.Context, writes, maintenance bool) (rea
 		}
 		return reasons, true
 	}
-	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
-	defer cancel()
 	if leaderless, _ := s.countLeaderless(ctx, s.currentCore()); leaderless > 0 {
 		reasons = append(reasons, "some metadata groups are not responding")
 	}

@@ -283,6 +283,8 @@ func (n *network) countLeaderless(ctx context.Context) (int, error) {
 	n.leaderCheckMu.Lock()
 	defer n.leaderCheckMu.Unlock()
 	if time.Since(n.lastLeaderCheck) > time.Second {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readyTimeout) // other callers share the result
+		defer cancel()
 		n.numLeaderless, n.leaderErr = n.router.CountLeaderless(ctx)
 		n.lastLeaderCheck = time.Now()
 	}

@@ -53,9 +53,7 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	if len(reasons) > 0 {
 		return reasons, nil
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), readyTimeout)
-	defer cancel()
-	leaderless, err := s.countLeaderless(ctx, c)
+	leaderless, err := s.countLeaderless(r.Context(), c)
 	groups := int(c.meta.Groups()) + 1
 	if leaderless > 0 {
 		degraded = append(degraded, fmt.Sprintf("%d of %d metadata groups are not responding: %v", leaderless, groups, err))

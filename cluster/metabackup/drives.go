@@ -126,8 +126,9 @@ func (j *Job) isQuarantined(drive id.Drive) bool {
 
 // onlineDrives returns the local drives that are online.
 func (j *Job) onlineDrives() (drives []id.Drive) {
-	for _, d := range j.cfg.View().Drives {
-		if d.Local && d.Alive {
+	view := j.cfg.View()
+	for _, d := range view.Drives {
+		if view.IsLocalOnline(&d) {
 			drives = append(drives, d.ID)
 		}
 	}

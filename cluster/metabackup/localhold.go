@@ -202,7 +202,7 @@ func (j *Job) forNeededDrives(use func(Drive) error) (names []string, err error)
 		names = append(names, name)
 		calls.Go(func() error {
 			err := errOffline
-			if drive, ok := j.cfg.Drive(d.ID); ok && d.Alive {
+			if drive, ok := j.cfg.Drive(d.ID); ok && view.IsLocalOnline(&d) {
 				err = use(drive)
 			}
 			if err != nil {

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
@@ -61,6 +62,9 @@ func (o *Operator) AvailabilityAfterStop(ctx context.Context) Availability {
 
 func (o *Operator) checkStop(ctx context.Context) Availability {
 	cs := o.cachedState(ctx)
+	if slices.ContainsFunc(cs.View.Links, func(l cluster.LinkView) bool { return l.Relay == o.cfg.Node }) {
+		return Availability{} // the nodes at the ends of the link may have no other relay
+	}
 	reports := o.collectReports(ctx, cs)
 	cs.usage = o.querySchemeUsage(ctx, cs.View.Level)
 	data := cs.inspectData(reports)
@@ -68,16 +72,17 @@ func (o *Operator) checkStop(ctx context.Context) Availability {
 	if known.queued { // the shard that awaits repair may be on another node
 		known.shards = max(known.shards, 1)
 	}
-	after := *cs.View
+	after, stopped := *cs.View, map[id.Drive]bool{}
 	after.Drives = slices.Clone(after.Drives)
 	for i := range after.Drives {
 		d := &after.Drives[i]
 		d.Alive = d.Alive && !d.Local && !slices.ContainsFunc(reports, func(r nodeReport) bool { return r.node.ID == d.Node && r.err != nil })
+		stopped[d.ID] = !d.Alive
 	}
 	cs.DriveSet = shardmove.NewDriveSet(&after)
-	metadata := cs.metadataTolerance(driveDomain) >= 0
+	metadata := cs.checkQuorumsSurvive(stopped) == nil
 	return Availability{
-		Reads:  metadata && cs.weakest(shapes, driveDomain, nil, known) >= 0,
+		Reads:  metadata && !data.unbounded && cs.weakest(shapes, driveDomain, nil, known) >= 0,
 		Writes: metadata && cs.hasWriteQuorum(),
 	}
 }

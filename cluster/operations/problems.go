@@ -102,7 +102,7 @@ func (s *Status) addObjectProblems(l *health.List) {
 			"%d objects or parts have inconsistent shards, so they cannot be repaired and may not survive the loss of a drive", n)
 	}
 	if n := s.Rebalance.WaitingShards; n > 0 {
-		l.Add(health.ShardsUnplaceable, wholeCluster(), "Bring drives back, or add more", "%d shards cannot move, because no drive can accept them", n)
+		l.Add(health.ShardsUnplaceable, wholeCluster(), "Bring drives back, or add more", "%d shards cannot move, because their drive is offline or no drive can accept them", n)
 	}
 	switch {
 	case !slices.ContainsFunc(s.Scrub.Nodes, func(n NodeScrub) bool { return n.Overrun }):
