@@ -62,6 +62,30 @@ func block(ctx context.Context) error {
 	return ctx.Err()
 }
 
+func TestNoBackoffKeepsInterval(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var steps atomic.Int64
+		job := jobWith(Node, func(context.Context) error { steps.Add(1); return errors.New("no") })
+		job.NoBackoff = true
+		if start(t, job).after(10*time.Minute, Failing); steps.Load() != 601 {
+			t.Errorf("%d steps in 10 minutes, want one per second", steps.Load())
+		}
+	})
+}
+
+func TestEndedTaskIsReplacedAtNextPoll(t *testing.T) {
+	for _, scope := range []Scope{Node, SystemGroup} {
+		synctest.Test(t, func(t *testing.T) {
+			var steps atomic.Int64
+			n := start(t, jobWith(scope, func(context.Context) error { steps.Add(1); return ErrDone }))
+			n.leads[0].Store(true)
+			if n.after(time.Minute, Idle); steps.Load() < 60 {
+				t.Errorf("scope %d: %d tasks in a minute, want one per second", scope, steps.Load())
+			}
+		})
+	}
+}
+
 func TestTasksFollowLeadership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var active [3][4]atomic.Bool

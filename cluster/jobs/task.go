@@ -68,24 +68,41 @@ func supervise[S comparable](ctx context.Context, parent *task, subjects []S, st
 	}
 }
 
+// RunSubtask runs a subtask in the calling goroutine, until a step returns ErrDone or ctx is done.
+// ctx must be derived from the context of a step, but that step may have returned. RunSubtask is for
+// work that starts on demand and cannot wait for the next call of Supervise.
+func RunSubtask(ctx context.Context, spec Task) {
+	ctx, child := ctx.Value(taskKey{}).(*task).newChild(ctx)
+	child.run(ctx, spec)
+}
+
 func (t *task) startChild(ctx context.Context, spec Task) *task {
+	ctx, child := t.newChild(ctx)
+	t.running.Go(func() { child.run(ctx, spec) })
+	return child
+}
+
+// newChild adds a task to the job, and returns the context for its steps.
+func (t *task) newChild(ctx context.Context) (context.Context, *task) {
 	child := &task{job: t.job}
 	ctx, child.cancel = context.WithCancel(context.WithValue(ctx, taskKey{}, child))
 	update(ctx, func(*task) { t.tasks[child] = struct{}{} })
 	// A canceled task no longer counts, even if its step is blocked.
 	context.AfterFunc(ctx, func() { update(ctx, func(*task) { delete(t.tasks, child) }) })
-	t.running.Go(func() {
-		for pause, more := spec.Delay, true; more && wait.SleepOrWake(ctx, pause, spec.Wake); {
-			pause, more = child.runStep(ctx, spec.Step)
-		}
-		child.cancel()
-		child.running.Wait()
-		if spec.Stop != nil {
-			spec.Stop()
-		}
-		child.ended.Store(true)
-	})
-	return child
+	return ctx, child
+}
+
+// run calls the steps of a task until the task ends.
+func (t *task) run(ctx context.Context, spec Task) {
+	for pause, more := spec.Delay, true; more && wait.SleepOrWake(ctx, pause, spec.Wake); {
+		pause, more = t.runStep(ctx, spec.Step)
+	}
+	t.cancel()
+	t.running.Wait()
+	if spec.Stop != nil {
+		spec.Stop()
+	}
+	t.ended.Store(true)
 }
 
 // runStep runs one step and records its result. It returns the pause before the next step, and
@@ -120,7 +137,7 @@ func (t *task) runStep(ctx context.Context, step func(context.Context) error) (p
 		pause = *t.pause
 	case t.Interval > time.Minute:
 		pause = t.Interval
-	case t.failures.count > 0:
+	case t.failures.count > 0 && !t.NoBackoff:
 		pause = wait.Backoff(t.failures.count, t.Interval, min(time.Minute, 60*t.Interval))
 	default:
 		pause = wait.NextTick(t.Interval)
