@@ -10,11 +10,11 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/release"
-	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -72,7 +72,7 @@ func (r *Repairer) batchBytes() int64 { return min(maxBatchBytes*r.driveSet().Sc
 func (r *Repairer) awaitRateLimit(ctx context.Context, deadline time.Time) bool {
 	for left := deadline.Sub(r.cfg.Now()); left > 0; left -= time.Second {
 		delay := r.limiter.Reserve(0)
-		if delay > 0 && !wait.SleepOrWake(ctx, min(delay, time.Second), nil) {
+		if delay > 0 && jobs.Pace(ctx, min(delay, time.Second)) != nil {
 			return false
 		}
 		if delay <= time.Second {

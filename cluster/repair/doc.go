@@ -1,6 +1,6 @@
 // Package repair rebuilds lost shards, and deletes shards that are no longer
-// needed. It has seven parts. The reaper, the scrub and the sweep are jobs of cluster/jobs, and the
-// other parts are loops of the Repairer:
+// needed. It has six parts, which run on cluster/jobs. The reaper, the scrub and the sweep are
+// separate jobs, and the other parts are the tasks of the repair job:
 //
 //	reaper    deletes the shards of data on the garbage lists. It waits for Config.ReclaimAfter, so
 //	          that pending reads can start, and then for up to a day until all reads have finished

@@ -36,7 +36,7 @@ func TestJobsFailWhileMetadataIsUnavailable(t *testing.T) {
 		w.repair.cfg.Now = time.Now
 		runner := w.repair.newRunner()
 		w.meta.FailQueries(kind.New(kind.Unavailable, "no leader"))
-		go runner.Run(t.Context(), w.repair.scrubber.job(), sweeper{w.repair.shared}.job(), w.repair.reaper.job())
+		go runner.Run(t.Context(), w.repair.job(), w.repair.scrubber.job(), sweeper{w.repair.shared}.job(), w.repair.reaper.job())
 		for _, want := range []jobs.State{jobs.Failing, jobs.Idle} {
 			time.Sleep(time.Hour)
 			synctest.Wait()

@@ -1,7 +1,9 @@
 package repair
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,7 +12,6 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/release"
-	"holdfast/internal/wait"
 	"holdfast/meta"
 	"holdfast/proto/metapb"
 )
@@ -29,17 +30,15 @@ type downtimeTracker struct {
 // maxGapIntervals is the maximum downtime that one check can add, in multiples of pollInterval.
 const maxGapIntervals = 3
 
-func (r *Repairer) monitorLoop(ctx context.Context) {
-	for wait.SleepOrWake(ctx, wait.NextTick(pollInterval), nil) {
-		r.checkOfflineMembers(ctx)
-		r.markAbandonedDrives(ctx)
-	}
+// monitor marks the drives as lost that have been offline for too long or were abandoned.
+func (r *Repairer) monitor(ctx context.Context) error {
+	return cmp.Or(r.checkOfflineMembers(ctx), r.markAbandonedDrives(ctx))
 }
 
 // checkOfflineMembers updates the downtime of all drives, and marks a drive as lost once it has
 // been offline for longer than repairAfter. It also removes front nodes that have been offline for
 // that long.
-func (r *Repairer) checkOfflineMembers(ctx context.Context) {
+func (r *Repairer) checkOfflineMembers(ctx context.Context) (err error) {
 	f := r.driveSet()
 	r.updateDowntime(f)
 	var overdue []id.Drive
@@ -55,7 +54,7 @@ func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 			r.warnRateLimited(d.ID, "a drive is offline and too few others remain to rebuild all of its shards; add a drive or bring it back online",
 				"path", d.Status.Path, "for", r.Downtime(d.ID).Round(time.Second).String(), "scheme", f.View.Scheme.String())
 		case r.leads(meta.SystemGroup):
-			r.markLost(ctx, f, d.ID)
+			err = cmp.Or(err, r.markLost(ctx, f, d.ID))
 		}
 	}
 	r.mu.Lock()
@@ -64,24 +63,23 @@ func (r *Repairer) checkOfflineMembers(ctx context.Context) {
 	for i := range f.View.Nodes {
 		n := &f.View.Nodes[i]
 		if !n.Storage && !n.Alive && !n.Removed && r.cfg.Now().Sub(n.Since) >= r.RepairAfter() && r.leads(meta.SystemGroup) {
-			r.removeFrontNode(ctx, n)
+			err = cmp.Or(err, r.removeFrontNode(ctx, n))
 		}
 	}
+	return err
 }
 
 // removeFrontNode removes an unreachable front node from the layout, so that other nodes stop
 // waiting for it. If the cause was only a network partition, the node is registered again through
 // gossip when it reconnects.
-func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) {
+func (r *Repairer) removeFrontNode(ctx context.Context, n *cluster.NodeView) error {
 	cmd := cluster.RemoveFrontNodeCommand(n.ID[:])
 	cmd.NowMs = r.cfg.Now().UnixMilli()
 	if _, err := r.cfg.Metadata.Apply(ctx, meta.SystemGroup, cmd); err != nil {
-		if ctx.Err() == nil {
-			r.cfg.Logger.Debug("cannot remove an unreachable front node; will retry", "node", n.ID, "error", err)
-		}
-		return
+		return fmt.Errorf("repair: remove unreachable front node %s: %w", n.ID, err)
 	}
 	r.cfg.Logger.Info("removed a front node that was unreachable for longer than --repair-after", "node", n.ID, "name", n.Name)
+	return nil
 }
 
 func (r *Repairer) updateDowntime(drives *shardmove.DriveSet) {
@@ -181,7 +179,7 @@ func (r *Repairer) rebuildFits(ctx context.Context, drives *shardmove.DriveSet, 
 }
 
 // markLost marks an offline drive as lost, so that its shards are rebuilt on other drives.
-func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) {
+func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d id.Drive) error {
 	// If the drive is draining, keep it flagged as removed so that it does not rejoin when it comes
 	// back. The update succeeds only if the state is still the one read here.
 	state := drives.Drive(d).State
@@ -191,9 +189,10 @@ func (r *Repairer) markLost(ctx context.Context, drives *shardmove.DriveSet, d i
 		r.cfg.Logger.Warn("a drive was unreachable for too long; rebuilding its data on other drives", "drive", d, "path", drives.Drive(d).Status.Path,
 			"for", r.Downtime(d).Round(time.Second).String())
 		r.Wake()
-	case ctx.Err() == nil && !kind.Is(err, kind.Conflict):
-		r.cfg.Logger.Debug("cannot mark an offline drive as lost; will retry", "drive", d, "error", err)
+	case !kind.Is(err, kind.Conflict):
+		return fmt.Errorf("repair: mark offline drive %s as lost: %w", d, err)
 	}
+	return nil
 }
 
 // warnRemovedDrive logs instructions for the operator about a local drive that was removed from the
@@ -237,7 +236,7 @@ const abandonmentPeriod = 10 * time.Minute
 
 // markAbandonedDrives marks drives as lost if an operator abandoned them in a forced quorum
 // recovery. The shards and the remaining replicas on those drives are then rebuilt without delay.
-func (r *Repairer) markAbandonedDrives(ctx context.Context) {
+func (r *Repairer) markAbandonedDrives(ctx context.Context) error {
 	f, seen := r.driveSet(), map[id.Drive]bool{}
 	var abandoned []id.Drive
 	for _, g := range r.cfg.Groups.Status(ctx).Groups {
@@ -259,8 +258,8 @@ func (r *Repairer) markAbandonedDrives(ctx context.Context) {
 			r.cfg.Logger.Warn("an operator declared a drive lost; rebuilding its data on other drives", "drive", d.ID, "path", d.Status.Path)
 			r.Wake()
 		} else if !kind.Is(err, kind.Conflict) {
-			r.cfg.Logger.Debug("cannot mark a drive as lost; will retry", "drive", d.ID, "error", err)
-			return
+			return fmt.Errorf("repair: mark abandoned drive %s as lost: %w", d.ID, err)
 		}
 	}
+	return nil
 }

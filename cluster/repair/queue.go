@@ -50,7 +50,7 @@ type postponement struct {
 	pass     int    // last pass that visited the entry
 	damaged  int    // see outcome
 	mark     uint64 // queue mark at the last attempt
-	reason   error  // errDataLost, errDataUnavailable, errNoTargetDrive, errAwaitingVerification, erasure.ErrInconsistentShards or nil
+	reason   error  // errDataLost, errDataUnavailable, errNoTargetDrive, errAwaitingVerification, errAttemptFailed, erasure.ErrInconsistentShards or nil
 }
 
 type overflow struct {

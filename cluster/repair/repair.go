@@ -200,7 +200,7 @@ type Repairer struct {
 	scrubber *scrubber
 	reaper   *reaper
 	kick     chan struct{}
-	// warned records when each warning was last logged. Only the monitor loop accesses it.
+	// warned records when each warning was last logged. Only the monitor accesses it.
 	warned  map[warning]time.Time
 	planner atomic.Pointer[planner.Cluster] // refreshed for each iteration and batch
 	usage   usageCache                      // accessed only by the monitor
@@ -225,6 +225,12 @@ type Repairer struct {
 	// leaders time to see the repairs that this node has queued.
 	idleFrom      time.Time
 	checkedGroups []uint32 // groups checked in the last iteration
+	// failedAttempts counts the attempts that have failed with an unexpected error since data was last
+	// repaired. lastFailure is the most recent of these errors.
+	failedAttempts int
+	lastFailure    error
+	roundErr       error // see roundErrorRetention
+	roundErrAt     time.Time
 
 	meter         shardmove.RateMeter
 	failedHelpers map[id.Node]time.Time // when each helper last failed to process a batch
@@ -257,15 +263,12 @@ func New(cfg Config) (*Repairer, error) {
 	return r, nil
 }
 
-// Run runs the background loops, and the scrub, sweep and reaper as jobs of runner. It returns when
-// ctx is done and all outstanding drive operations have returned.
+// Run runs the repair, the scrub, the sweep and the reaper as jobs of runner. It returns when ctx is
+// done and all outstanding drive operations have returned.
 func (r *Repairer) Run(ctx context.Context, runner *jobs.Runner) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
-	for _, loop := range []func(context.Context){r.workLoop, r.rollbackLoop, r.monitorLoop} {
-		wg.Go(func() { loop(ctx) })
-	}
-	wg.Go(func() { runner.Run(ctx, r.scrubber.job(), sweeper{r.shared}.job(), r.reaper.job()) })
+	wg.Go(func() { runner.Run(ctx, r.job(), r.scrubber.job(), sweeper{r.shared}.job(), r.reaper.job()) })
 	<-ctx.Done()
 	close(r.stopped)
 	wg.Wait()
@@ -273,6 +276,20 @@ func (r *Repairer) Run(ctx context.Context, runner *jobs.Runner) {
 	// released, so no new batch can start.
 	_ = r.batchSlots.Acquire(context.WithoutCancel(ctx), batchesInFlight)
 	r.hung.Wait()
+}
+
+// job returns the repair job. Its task is the worker, which merges the queues of all groups that this
+// node leads. The monitor and the rollback check are subtasks, so that a long round does not delay
+// them. There is no backoff, because an error in one group must not delay the repairs of the others,
+// and the monitor counts downtime only while it polls.
+func (r *Repairer) job() jobs.Job {
+	subtasks := []*jobs.Task{{Step: r.monitor, Delay: pollInterval}, {Step: r.newRollbackCheck()}}
+	step := func(ctx context.Context) error {
+		jobs.Supervise(ctx, subtasks, func(t *jobs.Task) jobs.Task { return *t })
+		return r.runIteration(ctx)
+	}
+	start := func(uint32) jobs.Task { return jobs.Task{Step: step, Wake: r.kick} }
+	return jobs.Job{Name: "repair", Unit: "object", Scope: jobs.Node, Interval: pollInterval, NoBackoff: true, Start: start}
 }
 
 // ReportDamage records that a reader found a corrupt or missing shard. It never blocks.

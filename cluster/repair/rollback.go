@@ -2,6 +2,7 @@ package repair
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -11,7 +12,6 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/wait"
 	"holdfast/node"
 	"holdfast/proto/metapb"
 )
@@ -21,10 +21,10 @@ import (
 // the shards that exist.
 
 const (
-	// localPollInterval is how often a node checks its own replicas for a recovery, and
-	// rollbackPollInterval is how often it checks the recoveries that other nodes have stored. While a
-	// recovery is pending, more are likely to follow, so the shorter interval applies.
-	localPollInterval, rollbackPollInterval = 2 * time.Second, time.Minute
+	// rollbackPollInterval is how often a node checks the recoveries that other nodes have stored. It
+	// checks its own replicas every pollInterval. While a recovery is pending, more are likely to
+	// follow, so the shorter interval applies to both.
+	rollbackPollInterval = time.Minute
 	// maxLostGenerations is the number of generations after the last reserved one that are searched.
 	// Each attempt to re-encode the data uses one. maxSearchedGenerations limits the whole search.
 	maxLostGenerations, maxSearchedGenerations = 8, 64
@@ -32,21 +32,30 @@ const (
 	maxReservationsPerCommand = 1000
 )
 
-func (r *Repairer) rollbackLoop(ctx context.Context) {
+// newRollbackCheck returns a step that stores and reads the cluster's recoveries, and starts a scrub
+// if they have changed.
+func (r *Repairer) newRollbackCheck() func(context.Context) error {
 	var handled string
 	var nextPoll time.Time
-	for ok := true; ok; ok = wait.Sleep(ctx, wait.NextTick(localPollInterval)) == nil {
+	return func(ctx context.Context) error {
 		local := cluster.FindRecoveries(r.cfg.Groups.Status(ctx))
 		if local.Code() == handled && time.Now().Before(nextPoll) {
-			continue
+			return nil
 		}
 		all, err := cluster.SyncRecoveries(ctx, r.cfg.Metadata, local)
 		if r.cfg.OnRecoveries != nil && (err == nil || len(all) > 0) {
 			r.cfg.OnRecoveries(all.Code())
 		}
-		if err == nil && r.scrubAfterRecovery(ctx, all) == nil && len(all.Pending()) == 0 {
+		if err == nil {
+			err = r.scrubAfterRecovery(ctx, all)
+		}
+		if err != nil {
+			return fmt.Errorf("repair: check for recoveries of the metadata: %w", err)
+		}
+		if len(all.Pending()) == 0 {
 			handled, nextPoll = local.Code(), time.Now().Add(rollbackPollInterval)
 		}
+		return nil
 	}
 }
 

@@ -3,10 +3,12 @@ package repair
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
 	"holdfast/proto/metapb"
@@ -87,9 +89,9 @@ type round struct {
 func (rd *round) lock()   { rd.turn <- struct{}{} }
 func (rd *round) unlock() { <-rd.turn }
 
-// runRound runs one round. It returns the groups whose queue length is known, and the combined
-// backlog of all groups that this node leads.
-func (r *Repairer) runRound(ctx context.Context) (checked []uint32, total backlog) {
+// runRound runs one round. It returns the groups whose queue length is known, the combined backlog
+// of all groups that this node leads, and the first error of a group that this node still leads.
+func (r *Repairer) runRound(ctx context.Context) (checked []uint32, total backlog, firstErr error) {
 	var open []*groupRound
 	led, urgency := r.ledGroups(), 0
 	failed := map[uint32]error{}
@@ -115,13 +117,13 @@ func (r *Repairer) runRound(ctx context.Context) (checked []uint32, total backlo
 		failed[g.group] = g.err
 	}
 	for _, group := range led {
-		if err := failed[group]; err != nil {
-			r.cfg.Logger.Debug("cannot process the repair queue of a group; will retry", "group", group, "error", err)
-		} else {
+		if err := failed[group]; err == nil {
 			checked = append(checked, group)
+		} else if firstErr == nil && r.leads(group) {
+			firstErr = fmt.Errorf("repair: process the queue of group %d: %w", group, err)
 		}
 	}
-	return checked, r.totalBacklog()
+	return checked, r.totalBacklog(), firstErr
 }
 
 // openQueue reads the next page of a group's queue and advances its survey. It returns nil if the
@@ -225,6 +227,7 @@ func (rd *round) nextBatch(ctx context.Context) (batch []*metapb.DataRecord) {
 		}
 	}
 	if len(batch) > 0 { // Report the queues now, because the previous iteration may have found them empty.
+		jobs.Advance(ctx, 0)
 		left := r.totalBacklog()
 		r.updateStats(func(s *Stats) { s.Queued, s.QueuedBytes = max(1, s.Queued, left.count), left.bytes })
 	}
@@ -258,6 +261,11 @@ func (r *Repairer) visit(ctx context.Context, g *groupRound, rec *metapb.DataRec
 
 // recordBatch stores the outcome of a batch.
 func (rd *round) recordBatch(batch []*metapb.DataRecord, intact dataSet) {
+	if len(intact) > 0 {
+		rd.r.mu.Lock()
+		rd.r.failedAttempts = 0
+		rd.r.mu.Unlock()
+	}
 	rd.lock()
 	defer rd.unlock()
 	for _, rec := range batch {

@@ -113,7 +113,7 @@ func TestRepairObeysRateLimitAndReportsProgress(t *testing.T) {
 		}
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go w.repair.workLoop(ctx)
+		go w.repair.newRunner().Run(ctx, w.repair.job())
 		time.Sleep(time.Minute)
 		st := w.repair.Stats()
 		if st.RebuiltBytes < 55*limit || st.RebuiltBytes > 65*limit {

@@ -213,7 +213,7 @@ func TestReportedDamageCountsBeforeItIsChecked(t *testing.T) {
 		w.put("last", make([]byte, 20_000))
 		w.loseDrive(w.drives[0])
 		w.scan()
-		go w.repair.workLoop(t.Context())
+		go w.repair.newRunner().Run(t.Context(), w.repair.job())
 		if time.Sleep(time.Minute); w.repair.Stats().MostDamaged != 0 {
 			t.Fatalf("stats = %+v before any report", w.repair.Stats())
 		}

@@ -1,17 +1,19 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/shardmove"
 	"holdfast/erasure"
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/internal/wait"
 	"holdfast/node/sketch"
 	"holdfast/proto/metapb"
 )
@@ -19,31 +21,49 @@ import (
 // pageSize is the maximum number of data IDs per command.
 const pageSize = shardmove.PageSize
 
-func (r *Repairer) workLoop(ctx context.Context) {
-	for {
-		r.runIteration(ctx)
-		if !wait.SleepOrWake(ctx, wait.NextTick(pollInterval), r.kick) {
-			return
-		}
-	}
-}
-
 // runIteration runs one iteration of the worker. It first queues the data that was reported as
-// damaged, and then processes the repair queues for one round.
-func (r *Repairer) runIteration(ctx context.Context) {
+// damaged, and then processes the repair queues for one round. It continues after errors, and returns
+// the first.
+func (r *Repairer) runIteration(ctx context.Context) error {
+	var reportErr error
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {
-		if err := r.queueReports(ctx, g); err != nil {
-			r.cfg.Logger.Debug("cannot queue corrupt shards for repair; will retry", "group", g, "error", err)
+		if err := r.queueReports(ctx, g); err != nil && reportErr == nil {
+			reportErr = fmt.Errorf("repair: queue damaged data in group %d: %w", g, err)
 		}
 	}
 	r.refreshQueues()
-	checked, queued := r.runRound(ctx)
+	checked, queued, roundErr := r.runRound(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.checkedGroups, r.stats.Queued, r.stats.QueuedBytes = checked, queued.count, queued.bytes
 	for _, q := range r.queues {
 		r.stats.Queued += q.unplaceable
 	}
+	if now := r.cfg.Now(); roundErr != nil || now.Sub(r.roundErrAt) >= roundErrorRetention {
+		r.roundErr, r.roundErrAt = roundErr, now
+	}
+	return cmp.Or(reportErr, r.roundErr, r.persistentFailureLocked())
+}
+
+// roundErrorRetention is how long iterations keep returning the error of a round. A failed
+// acknowledgment is retried only in the next pass, and the rounds before it must not count as a
+// recovery of the job.
+const roundErrorRetention = time.Minute
+
+// minFailedAttempts is the number of consecutive failed attempts from which the worker's iterations
+// fail. One error is not enough, because a long pass can delay its retry for days.
+const minFailedAttempts = 3
+
+// persistentFailureLocked returns the last error if repairs keep failing and failed data is still
+// queued. The error outlasts its iteration, because most iterations only wait for the next attempt.
+// Data that is lost, inconsistent or waiting for a drive does not count, because Stats reports it.
+func (r *Repairer) persistentFailureLocked() error {
+	for _, q := range r.queues {
+		if r.failedAttempts >= minFailedAttempts && q.countPostponed(errAttemptFailed) > 0 {
+			return r.lastFailure
+		}
+	}
+	return nil
 }
 
 // queueReports moves pending damage reports to the group's repair queue. The reports come from
@@ -100,6 +120,7 @@ func (r *Repairer) report(data id.Data) {
 // recordOutcome postpones the repair of a data ID if an attempt did not complete it. It reports
 // whether the data is now intact.
 func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, o outcome, err error) bool {
+	jobs.Advance(ctx, 0)
 	// Mark the entry of damaged data, or it would be dropped once the data has all its drives.
 	if (o.damaged > 0 && !o.intact || errors.Is(err, erasure.ErrInconsistentShards)) && r.isUnmarked(rec) {
 		r.report(dataIDOf(rec))
@@ -117,8 +138,13 @@ func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, o 
 		return false
 	// Conflict and NotFound mean that the data was changed or deleted concurrently.
 	case err != nil && !kind.Is(err, kind.Conflict) && !kind.Is(err, kind.NotFound):
-		r.updateStats(func(s *Stats) { s.Failed++ })
+		r.mu.Lock()
+		r.stats.Failed++
+		r.failedAttempts, r.lastFailure = r.failedAttempts+1, fmt.Errorf("repair: data %x: %w", rec.DataId, err)
+		r.mu.Unlock()
 		r.cfg.Logger.Warn("cannot repair data; will retry", "data", fmt.Sprintf("%x", rec.DataId), "error", err)
+		r.postpone(rec, errAttemptFailed, o.damaged)
+		return false
 	}
 	if !o.intact || err != nil {
 		r.postpone(rec, nil, o.damaged)
@@ -127,6 +153,9 @@ func (r *Repairer) recordOutcome(ctx context.Context, rec *metapb.DataRecord, o 
 	r.clearPostponed(rec)
 	return true
 }
+
+// errAttemptFailed indicates that the last attempt failed with an unexpected error.
+var errAttemptFailed = errors.New("repair: the last attempt failed")
 
 // errDataLost indicates that too few shards remain, and that no offline drive can supply more.
 var errDataLost = errors.New("repair: data is lost")
