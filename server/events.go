@@ -42,7 +42,7 @@ func (s *server) newEventDelivery(
 	c.storage.events.Store(&eventDelivery{runner: r, targets: eventTargets})
 	return eventTargets, func(ctx context.Context) {
 		defer eventTargets.Close()
-		r.Run(ctx)
+		s.jobs.Run(ctx, r.Job())
 	}, nil
 }
 

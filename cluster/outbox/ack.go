@@ -24,19 +24,18 @@ func (g *group) requestAck() {
 
 // acknowledge removes delivered events from the outboxes and stores the delivery state of each
 // target.
-func (g *group) acknowledge(ctx context.Context) {
+func (g *group) acknowledge(ctx context.Context) error {
 	for {
 		ack, boxes, more := g.buildAck()
 		if len(ack.Acked) == 0 && len(ack.States) == 0 {
-			return
+			return nil
 		}
 		if err := g.commitAck(ctx, ack); err != nil {
-			g.runner.cfg.Logger.Debug("cannot acknowledge events; will retry", "group", g.number, "error", err)
-			return
+			return err
 		}
 		g.markAcked(ack, boxes)
 		if !more {
-			return
+			return nil
 		}
 	}
 }

@@ -3,6 +3,7 @@ package outbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -98,7 +99,7 @@ func (g *group) isBlockedByLane(box *outboxState) bool {
 // acknowledgment, so that ackLimit can ignore dropped events. The start cannot be computed, because
 // the capacity depends on the group's other outboxes. Only a new event causes a drop, so an outbox is
 // read only if it has grown.
-func (g *group) detectDroppedLaneEvents(ctx context.Context) {
+func (g *group) detectDroppedLaneEvents(ctx context.Context) error {
 	var blocked []*outboxState
 	g.mu.Lock()
 	for _, b := range g.boxes {
@@ -111,8 +112,7 @@ func (g *group) detectDroppedLaneEvents(ctx context.Context) {
 		read := &metapb.ReadOutbox{Bucket: b.bucket[:], Target: b.target}
 		a, err := g.runner.cfg.Metadata.Query(ctx, g.number, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: read}})
 		if err != nil {
-			g.runner.cfg.Logger.Debug("cannot read an outbox; will retry", "group", g.number, "error", err)
-			return
+			return fmt.Errorf("outbox: read an outbox of group %d: %w", g.number, err)
 		}
 		g.mu.Lock()
 		for _, stored := range a.Outboxes {
@@ -124,6 +124,7 @@ func (g *group) detectDroppedLaneEvents(ctx context.Context) {
 		}
 		g.mu.Unlock()
 	}
+	return nil
 }
 
 // lanesAreFull reports whether an outbox must wait for one of its lanes. g.mu must be held.

@@ -6,8 +6,8 @@
 //	worker   the goroutine that delivers one group's outboxes to one target
 //	lane     the events for a key with a large object to replicate, which bypass the worker
 //
-// The leader of a group delivers the group's events, and acknowledges them about once a second. The
-// guarantees are:
+// The leader of a group delivers the group's events, and acknowledges them about once a second (see
+// Runner.Job). The guarantees are:
 //
 //  1. Every event is delivered at least once, unless its outbox overflowed or its target was
 //     removed. Dropped events are counted.

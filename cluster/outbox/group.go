@@ -1,11 +1,12 @@
 package outbox
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"sync"
 
 	"holdfast/internal/id"
-	"holdfast/internal/wait"
 	"holdfast/meta/fsm"
 	"holdfast/proto/metapb"
 )
@@ -20,6 +21,7 @@ type group struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // running workers
 	ackNow chan struct{}  // signals that enough events are waiting for acknowledgment
+	loaded bool           // loadOutboxes has succeeded
 
 	mu            sync.Mutex
 	boxes         map[outboxKey]*outboxState
@@ -31,33 +33,32 @@ type group struct {
 	targetUpdates map[string]*targetUpdate // stored with the next acknowledgment
 }
 
-// run delivers the group's events until this node loses leadership or ctx is done.
-func (g *group) run(ctx context.Context) {
-	defer func() {
-		g.mu.Lock() // prevents new workers from starting
-		g.cancel()
-		g.mu.Unlock()
-		g.wg.Wait()
-		if g.isLeader() {
-			last, cancel := context.WithTimeout(context.WithoutCancel(ctx), finalAckTimeout)
-			defer cancel()
-			g.acknowledge(last)
+// step schedules the stored events if that has not succeeded yet, and acknowledges delivered events.
+func (g *group) step(ctx context.Context) error {
+	if !g.loaded {
+		if err := g.loadOutboxes(ctx); err != nil {
+			return fmt.Errorf("outbox: list the outboxes of group %d: %w", g.number, err)
 		}
-	}()
-	for {
-		err := g.loadOutboxes(g.ctx)
-		if err == nil {
-			break
-		}
-		g.runner.cfg.Logger.Debug("cannot read the outboxes of a group; will retry", "group", g.number, "error", err)
-		if wait.Sleep(g.ctx, wait.NextTick(leaderPollInterval)) != nil || !g.isLeader() {
-			return
-		}
+		g.loaded = true
 	}
-	for g.isLeader() && wait.SleepOrWake(g.ctx, wait.NextTick(g.runner.cfg.AckInterval), g.ackNow) {
-		g.detectDroppedLaneEvents(g.ctx)
-		g.acknowledge(g.ctx)
+	return cmp.Or(g.detectDroppedLaneEvents(ctx), g.acknowledge(ctx))
+}
+
+// stop cancels the deliveries and waits for them. If this node is still the leader, stop then
+// acknowledges the delivered events.
+func (g *group) stop() {
+	g.mu.Lock() // prevents new workers from starting
+	g.cancel()
+	g.mu.Unlock()
+	g.wg.Wait()
+	if g.isLeader() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(g.ctx), finalAckTimeout)
+		defer cancel()
+		_ = g.acknowledge(ctx) // at worst, the next leader delivers the events again
 	}
+	g.runner.mu.Lock()
+	defer g.runner.mu.Unlock()
+	delete(g.runner.groups, g.number)
 }
 
 func (g *group) isLeader() bool { return g.runner.cfg.Groups.Term(g.number) == g.term }

@@ -69,7 +69,7 @@ func TestSendInKeyOrder(t *testing.T) {
 			}
 			var mu sync.Mutex
 			sent, last, began := map[int]bool{}, map[int]int{}, time.Now()
-			first, err := SendInKeyOrder(events, rows, func(i int) string { return fmt.Sprint("key", i%keys) }, func(i int) error {
+			first, err := SendInKeyOrder(t.Context(), events, rows, func(i int) string { return fmt.Sprint("key", i%keys) }, func(i int) error {
 				time.Sleep(takes[i])
 				mu.Lock()
 				defer mu.Unlock()

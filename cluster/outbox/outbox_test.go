@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -11,6 +12,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/internal/release"
 	"holdfast/internal/testsupport/metatest"
 	"holdfast/internal/testsupport/slowtest"
@@ -20,6 +22,9 @@ import (
 )
 
 const groupCount = 3
+
+// leaderPollInterval is how often a jobs.Runner checks which groups the node leads.
+const leaderPollInterval = time.Second
 
 type groups = *metatest.Groups // the alias keeps the embedded field from colliding with the Groups method
 
@@ -81,6 +86,7 @@ type testNode struct {
 	w      *testCluster
 	n      int
 	runner *Runner
+	jobs   *jobs.Runner
 	cancel context.CancelFunc
 	done   chan struct{}
 }
@@ -94,6 +100,10 @@ func (n *testNode) Term(uint32) uint64 {
 	}
 	return n.w.term
 }
+
+// Groups and IsLeader implement jobs.Groups.
+func (n *testNode) Groups() uint32             { return groupCount }
+func (n *testNode) IsLeader(group uint32) bool { return n.Term(group) != 0 }
 
 // Deliver implements Receiver.
 func (n *testNode) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
@@ -160,9 +170,9 @@ func (c *testCluster) start(i int) {
 		c.t.Fatal(err)
 	}
 	c.mu.Lock()
-	n.runner, n.done = r, make(chan struct{})
+	n.runner, n.jobs, n.done = r, jobs.New(n, slog.New(slog.DiscardHandler)), make(chan struct{})
 	c.mu.Unlock()
-	go func() { defer close(n.done); r.Run(ctx) }()
+	go func() { defer close(n.done); n.jobs.Run(ctx, r.Job()) }()
 }
 
 // stop stops node i and waits for it to exit.

@@ -3,10 +3,8 @@ package outbox
 import (
 	"context"
 	"sync"
-	"time"
 
-	"holdfast/internal/wait"
-	"holdfast/meta"
+	"holdfast/cluster/jobs"
 	"holdfast/meta/fsm"
 )
 
@@ -19,7 +17,7 @@ type Runner struct {
 	counts statsByTarget
 }
 
-// New returns a Runner. Call Run to start it.
+// New returns a Runner. It delivers events while its Job runs.
 func New(cfg Config) (*Runner, error) {
 	if err := cfg.validate(); err != nil {
 		return nil, err
@@ -38,42 +36,47 @@ func (r *Runner) NotifyApplied(groupNum uint32, events []fsm.EventRecord) {
 	}
 }
 
-// leaderPollInterval is how often the Runner checks which groups this node leads.
-const leaderPollInterval = time.Second
-
-// Run delivers events until ctx is done.
-func (r *Runner) Run(ctx context.Context) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	for {
-		for n := meta.SystemGroup + 1; n <= r.cfg.Metadata.Groups(); n++ {
-			if g := r.claimGroup(ctx, n); g != nil {
-				wg.Go(func() {
-					g.run(ctx)
-					r.mu.Lock()
-					delete(r.groups, n)
-					r.mu.Unlock()
-				})
-			}
-		}
-		if wait.Sleep(ctx, wait.NextTick(leaderPollInterval)) != nil {
-			return
-		}
-	}
+// Job returns the job that delivers events. Each group has one task that acknowledges events, and a
+// subtask for each running worker. The errors of targets are not failures of the job, because they
+// are stored and reported for each target.
+func (r *Runner) Job() jobs.Job {
+	return jobs.Job{Name: "events", Unit: "event", Scope: jobs.ObjectGroups, Interval: r.cfg.AckInterval, NoBackoff: true, Start: r.newTask}
 }
 
-// claimGroup creates the delivery state for a group. It returns nil if this node is not the leader
-// or delivery is already running.
-func (r *Runner) claimGroup(ctx context.Context, groupNum uint32) *group {
-	term := r.cfg.Groups.Term(groupNum)
+func (r *Runner) newTask(groupNum uint32) jobs.Task {
+	var g *group
+	ackNow := make(chan struct{}, 1)
+	stop := func() {
+		if g != nil {
+			g.stop()
+			g = nil
+		}
+	}
+	step := func(ctx context.Context) error {
+		if g == nil || !g.isLeader() { // this node may have been elected again since the last step
+			stop()
+			term := r.cfg.Groups.Term(groupNum)
+			if term == 0 {
+				return jobs.ErrDone
+			}
+			g = r.startGroup(ctx, groupNum, term, ackNow)
+		}
+		err := g.step(ctx)
+		if err != nil && !g.isLeader() {
+			return jobs.ErrInterrupted
+		}
+		return err
+	}
+	return jobs.Task{Step: step, Wake: ackNow, Stop: stop}
+}
+
+// startGroup creates the delivery state for one term of a group.
+func (r *Runner) startGroup(ctx context.Context, groupNum uint32, term uint64, ackNow chan struct{}) *group {
+	g := &group{runner: r, number: groupNum, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{},
+		laneQueues: map[string]*laneQueue{}, targetUpdates: map[string]*targetUpdate{}, ackNow: ackNow}
+	g.ctx, g.cancel = context.WithCancel(ctx)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if term == 0 || r.groups[groupNum] != nil {
-		return nil
-	}
-	g := &group{runner: r, number: groupNum, term: term, boxes: map[outboxKey]*outboxState{}, workers: map[string]*targetWorker{},
-		laneQueues: map[string]*laneQueue{}, targetUpdates: map[string]*targetUpdate{}, ackNow: make(chan struct{}, 1)}
-	g.ctx, g.cancel = context.WithCancel(ctx)
 	r.groups[groupNum] = g
 	return g
 }

@@ -3,9 +3,11 @@ package outbox
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/internal/release"
 	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
@@ -14,9 +16,10 @@ import (
 // targetWorker delivers one group's events to one target. It visits the outboxes in round-robin
 // order. Its fields are guarded by the group's mutex.
 type targetWorker struct {
-	target  string
-	waiting []*outboxState
-	running bool
+	target   string
+	waiting  []*outboxState
+	running  bool
+	failures int // consecutive failed attempts
 }
 
 // enqueue schedules an outbox for delivery, starting a worker if necessary. g.mu must be held.
@@ -33,7 +36,8 @@ func (g *group) enqueue(box *outboxState) {
 	w.waiting = append(w.waiting, box)
 	if !w.running {
 		w.running = true
-		g.wg.Go(func() { g.runWorker(w) })
+		step := func(ctx context.Context) error { return g.deliverNext(ctx, w) }
+		g.wg.Go(func() { jobs.RunSubtask(g.ctx, jobs.Task{Step: step}) })
 	}
 }
 
@@ -53,31 +57,35 @@ func (g *group) dequeue(w *targetWorker) *outboxState {
 	return b
 }
 
-// runWorker delivers events until the worker's queue is empty.
-func (g *group) runWorker(w *targetWorker) {
-	failures := 0
-	for b := g.dequeue(w); b != nil; b = g.dequeue(w) {
-		arrived, more, err := g.deliverPage(b)
-		refused := errors.Is(err, ErrBucketRejected)
-		g.mu.Lock()
-		switch {
-		case refused:
-			g.backOffOutbox(b)
-		case more || err != nil:
-			g.enqueue(b)
-		}
-		g.mu.Unlock()
-		if arrived > 0 {
-			failures = 0
-		}
-		if err == nil || refused {
-			continue
-		}
-		failures++
-		if wait.Sleep(g.ctx, g.backoff(failures)) != nil {
-			return
-		}
+// deliverNext is the step of a worker. It delivers one page from the next outbox, and ends the worker
+// if no outbox is waiting. It returns the errors of the metadata group, but not of the target.
+func (g *group) deliverNext(ctx context.Context, w *targetWorker) error {
+	b := g.dequeue(w)
+	if b == nil {
+		return jobs.ErrDone
 	}
+	delivered, more, targetErr, err := g.deliverPage(ctx, b)
+	if delivered > 0 {
+		jobs.Advance(ctx, delivered)
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if delivered > 0 {
+		w.failures = 0
+	}
+	var pause time.Duration
+	switch {
+	case errors.Is(targetErr, ErrBucketRejected):
+		g.backOffOutbox(b)
+	case targetErr != nil || err != nil:
+		w.failures++
+		pause = g.backoff(w.failures)
+		g.enqueue(b)
+	case more:
+		g.enqueue(b)
+	}
+	jobs.RunAgainIn(ctx, pause)
+	return err
 }
 
 // backoff returns the delay after the given number of consecutive failures.
@@ -98,23 +106,23 @@ func (g *group) backOffOutbox(box *outboxState) {
 }
 
 // deliverPage sends one page of an outbox's events. It returns the number of events delivered, and
-// reports whether more are waiting.
-func (g *group) deliverPage(box *outboxState) (delivered int, more bool, err error) {
+// reports whether more are waiting. targetErr is an error of the target, and err of the group.
+func (g *group) deliverPage(ctx context.Context, box *outboxState) (delivered int, more bool, targetErr, err error) {
 	if !g.isLeader() {
-		return 0, false, nil
+		return 0, false, nil, nil
 	}
 	page, err := g.nextPage(box)
 	if err != nil || len(page) == 0 {
-		return 0, false, err
+		return 0, false, nil, err
 	}
 	g.mu.Lock()
 	direct, deferred := box.splitPage(page)
 	g.mu.Unlock()
 	if len(direct) > 0 {
-		delivered, err = g.runner.cfg.Receiver.Deliver(g.ctx, box.target, direct)
+		delivered, targetErr = g.runner.cfg.Receiver.Deliver(ctx, box.target, direct)
 	}
-	if errors.Is(err, ErrNoTarget) {
-		return 0, true, g.dropEvents(box, page)
+	if errors.Is(targetErr, ErrNoTarget) {
+		return 0, true, nil, g.dropEvents(box, page)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -135,12 +143,12 @@ func (g *group) deliverPage(box *outboxState) (delivered int, more bool, err err
 		}
 	}
 	if len(direct) > 0 {
-		err = g.recordDelivery(box.target, delivered, err)
+		targetErr = g.recordDelivery(box.target, delivered, targetErr)
 	}
-	if err != nil {
+	if targetErr != nil {
 		g.buffered -= box.clearBuffer() // free the memory, because the outage may be long
 	}
-	return delivered, box.tail > box.next, err
+	return delivered, box.tail > box.next, targetErr, nil
 }
 
 // nextPage returns the next events of an outbox. It takes them from the buffer if possible, and
@@ -159,7 +167,7 @@ func (g *group) nextPage(box *outboxState) ([]*metapb.Event, error) {
 	a, err := g.runner.cfg.Metadata.Query(g.ctx, g.number, &metapb.Query{Op: &metapb.Query_ReadOutbox{ReadOutbox: &metapb.ReadOutbox{
 		Bucket: box.bucket[:], Target: box.target, From: from, Limit: maxEventsPerPage}}})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("outbox: read the events for target %s in group %d: %w", box.target, g.number, err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -231,6 +239,8 @@ func (g *group) commitAck(ctx context.Context, ack *metapb.AckEvents) error {
 	if slices.ContainsFunc(ack.Acked, func(a *metapb.Acked) bool { return len(a.Retain) > 0 }) {
 		cmd.Needs = uint32(release.RetainedEvents)
 	}
-	_, err := g.runner.cfg.Metadata.Apply(ctx, g.number, cmd)
-	return err
+	if _, err := g.runner.cfg.Metadata.Apply(ctx, g.number, cmd); err != nil {
+		return fmt.Errorf("outbox: acknowledge events in group %d: %w", g.number, err)
+	}
+	return nil
 }

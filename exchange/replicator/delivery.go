@@ -55,7 +55,7 @@ func (p *Peer) SendAll(ctx context.Context, events []*metapb.Event) (int, error)
 		denied  error
 		failed  = len(events) // lowest index of a failed event
 	)
-	n, err := outbox.SendInKeyOrder(len(events), maxConcurrency, func(i int) string { return events[i].Key }, func(i int) error {
+	n, err := outbox.SendInKeyOrder(ctx, len(events), maxConcurrency, func(i int) string { return events[i].Key }, func(i int) error {
 		return p.limiter.run(ctx, events[i], func() (sent bool, err error) {
 			mu.Lock()
 			pastFailure := failed < i

@@ -29,7 +29,6 @@ import (
 	"holdfast/exchange/replicator"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/release"
-	"holdfast/internal/testsupport/jobstest"
 	"holdfast/internal/testsupport/slowtest"
 	"holdfast/internal/testsupport/storetest"
 	"holdfast/object"
@@ -80,7 +79,8 @@ func (f fakeTargets) Find(_ context.Context, name string) (string, error) {
 	return name, nil
 }
 
-// Term, Leads and Deliver simulate a node that leads all groups.
+// Groups, Term, IsLeader and Deliver simulate a node that leads all groups.
+func (s *site) Groups() uint32       { return s.Meta.Groups() }
 func (s *site) Term(uint32) uint64   { return 1 }
 func (s *site) IsLeader(uint32) bool { return true }
 func (s *site) Deliver(ctx context.Context, target string, events []*metapb.Event) (int, error) {
@@ -145,8 +145,7 @@ func newSitePair(t *testing.T, bidirectional bool) (a, b *site) {
 		ctx, cancel := context.WithCancel(context.Background())
 		s.Meta.OnEvents(runner.NotifyApplied)
 		var work sync.WaitGroup
-		work.Go(func() { runner.Run(ctx) })
-		work.Go(func() { jobs.New(jobstest.Leader(s.IsLeader), log).Run(ctx, s.scanner.Job()) })
+		work.Go(func() { jobs.New(s, log).Run(ctx, runner.Job(), s.scanner.Job()) })
 		t.Cleanup(func() { cancel(); work.Wait() })
 	}
 	// Existing objects must be replicated even if another target of the bucket has a large backlog.

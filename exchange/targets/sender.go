@@ -115,7 +115,7 @@ func deliverByKey(ctx context.Context, s sender, target *Target, events []*metap
 	if len(events) == 1 {
 		return deliverBatches(ctx, s, &Target{Batch: 1, Format: target.Format}, events)
 	}
-	return outbox.SendInKeyOrder(len(events), webhookConnections, func(i int) string { return orderingKey(events[i]) }, func(i int) error {
+	return outbox.SendInKeyOrder(ctx, len(events), webhookConnections, func(i int) string { return orderingKey(events[i]) }, func(i int) error {
 		body, err := encodeEvents(target, events[i:i+1])
 		if err != nil {
 			return err
