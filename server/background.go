@@ -42,6 +42,11 @@ func startBackground(loops ...func(context.Context)) (stop func()) {
 	}
 }
 
+// jobLoop returns a function that runs the jobs until its context is done.
+func (s *server) jobLoop(all ...jobs.Job) func(context.Context) {
+	return func(ctx context.Context) { s.jobs.Run(ctx, all...) }
+}
+
 // startMaintenance starts the background jobs for repair, rebalancing, lifecycle rules and drive
 // registration, as well as extraJobs.
 func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func(context.Context)) error {
@@ -93,9 +98,9 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	s.jobs = jobs.New(host, s.cfg.Logger)
 	s.mu.Unlock()
 	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, func(ctx context.Context) { b.Run(ctx, s.jobs) }, members.KeepRegistered)
-	extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, replicas.Job()) })
+	extraJobs = append(extraJobs, s.jobLoop(replicas.Job()))
 	if l != nil {
-		extraJobs = append(extraJobs, func(ctx context.Context) { s.jobs.Run(ctx, l.Job()) })
+		extraJobs = append(extraJobs, s.jobLoop(l.Job()))
 	}
 	s.onShutdown(stageMaintenance, startBackground(extraJobs...))
 	return nil

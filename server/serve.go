@@ -369,7 +369,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 	if err != nil {
 		return err
 	}
-	s.onShutdown(stageAccess, startBackground(accessStore.Run, accessStore.RunDirectory, s.metrics.RecordHistory))
+	s.onShutdown(stageAccess, startBackground(accessStore.Run, s.jobLoop(accessStore.Jobs()...), s.metrics.RecordHistory))
 	names := s.cfg.kmsNames(accessStore.FirstAccount().ID)
 	keys, masters, err := s.openKMS(c.meta)
 	if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/zip"
+	"encoding/json"
 	"io/fs"
 	"net/http"
 	"net/url"
@@ -13,6 +14,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
+	"holdfast/cluster/jobs"
 	"holdfast/erasure"
 	"holdfast/identity/sigv4"
 	"holdfast/internal/telemetry"
@@ -206,4 +208,22 @@ func TestLDAPPasswordsAreNeverRecorded(t *testing.T) {
 	if dn := "uid=ann," + ldaptest.People; !strings.Contains(records["audit"], "user/ldap%3A"+dn) || !strings.Contains(records["audit"], `"LDAPUser":"`+dn) {
 		t.Error("the audit log does not name the user of a successful and a failed sign-in")
 	}
+}
+
+func TestPausedRebalanceLeavesOtherJobsActive(t *testing.T) {
+	startWithDirectory(t)
+	runAdminOK(t, "rebalance", "pause")
+	servertest.Eventually(t, "the jobs are listed as idle", func() bool {
+		var all []jobs.Status
+		if err := json.Unmarshal([]byte(runAdminOK(t, "jobs", "--json")), &all); err != nil {
+			t.Fatal(err)
+		}
+		want := map[string]jobs.State{"repair": jobs.Idle, "events": jobs.Idle, "ldap-refresh": jobs.Idle}
+		for _, j := range all {
+			if j.State == want[j.Name] && j.LastError == "" {
+				delete(want, j.Name)
+			}
+		}
+		return len(want) == 0
+	})
 }

@@ -131,6 +131,7 @@ func TestDeliveryProblemsAreReportedEverywhere(t *testing.T) {
 	if code, text := r.SendRequest(t, servertest.Root, "s3", "PUT", "/bucket?replication", rules, "Content-Md5", contentMD5(rules)); code != http.StatusOK {
 		t.Fatal(code, text)
 	}
+	runAdminOK(t, "rebalance", "pause") // must not pause the delivery
 	r.Put(t, "small", []byte("x"), nil)
 	awaitProblem(t, r, health.TargetFailing)
 	runAdminOK(t, "status") // redundancy is still full

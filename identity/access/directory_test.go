@@ -368,13 +368,14 @@ func TestTypedNamesReachSessionsAndKeys(t *testing.T) {
 	}
 }
 
-func TestUnwritableMetadataIsADirectoryProblem(t *testing.T) {
+func TestUnwritableMetadataFailsRefresh(t *testing.T) {
 	f := newDirectoryFixture(t)
 	_, state := f.credentials()
+	f.wait(time.Minute)
 	f.Disable(f.ann)
 	f.groups.FailCommands(func(*metapb.Command) error { return &kind.Error{Kind: kind.Full} })
-	f.advanceClock(time.Minute)
-	if err := f.store.refreshDirectoryIfDue(t.Context()); err == nil || !strings.Contains(f.problems(), "previous access") {
+	f.advanceClock(2 * maxDirectoryAge) // the directory is not to blame for the age of the last refresh
+	if err := f.store.refreshDirectoryIfDue(t.Context()); !strings.Contains(fmt.Sprint(err), "previous access") || f.problems() != "" {
 		t.Errorf("got %v, with problems %q", err, f.problems())
 	}
 	f.groups.FailCommands(nil)

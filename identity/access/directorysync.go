@@ -12,8 +12,8 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"holdfast/cluster/jobs"
 	"holdfast/identity/ldap"
-	"holdfast/internal/wait"
 	"holdfast/meta/documents"
 )
 
@@ -60,16 +60,19 @@ type directoryMonitor struct {
 	problem    string
 }
 
-// RunDirectory keeps the records of directory users current, until ctx is done.
-func (s *Store) RunDirectory(ctx context.Context) {
-	for s.cfg.Directory != nil {
-		if err := s.refreshDirectoryIfDue(ctx); err != nil && ctx.Err() == nil {
-			s.cfg.Logger.Debug("cannot refresh the LDAP users; will retry", "error", err)
-		}
-		if wait.Sleep(ctx, directoryProbeInterval) != nil {
-			return
-		}
+// Jobs returns the job that keeps the records of directory users current, or none if there is no
+// directory. The job fails only on errors of the metadata. DirectoryProblems reports the errors of
+// the directory and of single records.
+func (s *Store) Jobs() []jobs.Job {
+	if s.cfg.Directory == nil {
+		return nil
 	}
+	step := func(ctx context.Context) error {
+		jobs.RunAgainIn(ctx, directoryProbeInterval) // with aligned ticks, all nodes would probe at the same instant
+		return s.refreshDirectoryIfDue(ctx)
+	}
+	start := func(uint32) jobs.Task { return jobs.Task{Step: step} }
+	return []jobs.Job{{Name: "ldap-refresh", Unit: "record", Scope: jobs.Node, Interval: directoryProbeInterval, Start: start}}
 }
 
 func (s *Store) directoryEntities(snap *snapshot, k Kind) []*Entity {
@@ -99,11 +102,12 @@ func (s *Store) probeDirectory(ctx context.Context) (interval time.Duration, emp
 var errNotDue = errors.New("access: no refresh is due")
 
 // refreshDirectoryIfDue probes the directory, and runs a refresh if one is due. It returns an error
-// if the metadata cannot be read or written, and also records that error as a problem.
+// if the metadata cannot be read or written.
 func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 	defer func() {
 		if err != nil {
-			s.setDirectoryProblem(&directoryRefresh{Error: "LDAP users keep their previous access, because the metadata cannot be updated: " + err.Error()})
+			s.setDirectoryProblem(&directoryRefresh{}) // the age of the last refresh is no fault of the directory
+			err = fmt.Errorf("LDAP users keep their previous access, because the metadata cannot be updated: %w", err)
 		}
 	}()
 	interval, empty := s.probeDirectory(ctx)
@@ -182,10 +186,14 @@ func (s *Store) expireDirectoryUsers(ctx context.Context, users []*Entity, refre
 func (s *Store) updateDirectoryRefresh(ctx context.Context, edit func(r *directoryRefresh, now time.Time) error) error {
 	ctx, cancel := context.WithTimeout(ctx, applyTimeout)
 	defer cancel()
+	var edited *directoryRefresh
 	_, err := documents.Update(ctx, s.cfg.Metadata, directoryCollection, directoryDocument, func(r *directoryRefresh, _ bool) error {
-		defer s.setDirectoryProblem(r)
+		edited = r
 		return edit(r, s.cfg.Now().UTC())
 	})
+	if err == nil || errors.Is(err, errNotDue) {
+		s.setDirectoryProblem(edited)
+	}
 	return err
 }
 
@@ -222,6 +230,7 @@ func (s *Store) refreshDirectoryEntities(ctx context.Context, records []*Entity,
 		all.Go(func() error {
 			end := min(first+directoryBatchSize, len(records))
 			s.refreshDirectoryBatch(ctx, records[first:end], errs[first:end], empty)
+			jobs.Advance(ctx, end-first)
 			return nil
 		})
 	}
