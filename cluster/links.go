@@ -226,12 +226,11 @@ func (v *View) noPeerReaches(self id.Node) bool {
 }
 
 // missedNodes returns the number of storage nodes that this node cannot reach, but one of its reachable
-// peers can.
+// peers can. It returns 0 at first, because the nodes notice a failure or a return at different times.
 func (s *directoryState) missedNodes(v *View) (missed int) {
-	delay := faultDelayPolls * s.currentPollInterval()
 	for i := range v.Nodes {
 		n := &v.Nodes[i]
-		if n.Alive || !n.Storage || s.d.cfg.Now().Sub(n.Since) < delay || !s.failedPoll(n.ID) {
+		if n.Alive || !n.Storage || !s.failedPoll(n.ID) {
 			continue
 		}
 		for peer, p := range s.nodes {
@@ -240,6 +239,13 @@ func (s *directoryState) missedNodes(v *View) (missed int) {
 				break
 			}
 		}
+	}
+	now := s.d.cfg.Now()
+	if missed == 0 {
+		s.noneMissedAt = now
+	}
+	if now.Sub(s.noneMissedAt) <= faultDelayPolls*s.currentPollInterval() {
+		return 0
 	}
 	return missed
 }

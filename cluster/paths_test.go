@@ -27,8 +27,9 @@ type mesh struct {
 	mu sync.Mutex
 	// faults is keyed by direction, as in "ab". Besides a LinkFault, a value can be "new", which
 	// rejects only new connections.
-	faults map[string]LinkFault
-	delay  time.Duration // of every poll
+	faults   map[string]LinkFault
+	delay    time.Duration // of every poll
+	noRelays bool
 }
 
 type meshNode struct {
@@ -88,7 +89,7 @@ func (m *mesh) set(fault LinkFault, directions ...string) {
 // passes reports whether a connection works. m.mu must be held.
 func (m *mesh) passes(from, to string, path rpc.Path, isNew bool) bool {
 	if path.Relay != "" {
-		return m.passes(from, path.Relay[:1], rpc.Path{}, isNew) && m.passes(path.Relay[:1], to, rpc.Path{}, isNew)
+		return !m.noRelays && m.passes(from, path.Relay[:1], rpc.Path{}, isNew) && m.passes(path.Relay[:1], to, rpc.Path{}, isNew)
 	}
 	out, back := m.faults[from+to], m.faults[to+from]
 	return out != LosesAll && back != LosesAll && out != LosesTCP && (out != "new" || !isNew) &&
@@ -255,6 +256,22 @@ func TestStoppedOrSlowNodeHasNoBrokenLinks(t *testing.T) {
 		m.nodes["c"].stop()
 		m.set(LosesAll, "ca", "cb")
 		watch("a stopped node")
+	})
+}
+
+func TestNodeWithoutAnyPathMissesPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(t)
+		m.mu.Lock()
+		m.noRelays = true
+		m.mu.Unlock()
+		m.set(LosesAll, "ab", "ba")
+		advanceTime(15 * time.Second)
+		for name, want := range map[string]int{"a": 1, "b": 1, "c": 0} {
+			if got := m.nodes[name].View().MissedNodes; got != want {
+				t.Errorf("node %s misses %d nodes, want %d", name, got, want)
+			}
+		}
 	})
 }
 

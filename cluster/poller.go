@@ -28,6 +28,7 @@ type directoryState struct {
 	paths            map[string]*pathState // by address
 	reports          map[id.Node]linkReport
 	unreachableSince map[nodePair]time.Time // when each running node was first reported as unreachable
+	noneMissedAt     time.Time              // see missedNodes
 	pollsAtShutOut   uint64                 // Directory.incomingPolls when no peer last reached this node
 
 	pollResults chan pollResult

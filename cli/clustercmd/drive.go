@@ -283,7 +283,7 @@ func (d *drainTracker) formatProgress(st *operations.Status, progress *DrainProg
 	// WaitingShards counts the blocked shards of the whole cluster. Subtract the shards that may be
 	// on other drives, which gives a lower bound for this drain.
 	if waiting := st.Rebalance.WaitingShards - max(0, st.Rebalance.LeftShards-progress.ShardsLeft); waiting > 0 {
-		return text + "; no drive can accept " + display.Count(waiting) + " of the shards: add drives, bring failed drives back online, or delete objects " +
+		return text + "; " + display.Count(waiting) + " of the shards cannot move: bring offline drives back, add drives, or delete objects " +
 			"(moves leave up to 2% of each drive, and at least 64 MiB, for clients)"
 	}
 	rate, known := d.bytes.Observe(st.At, progress.BytesLeft)

@@ -133,7 +133,7 @@ func printRebalance(w *display.Screen, s *operations.Status) {
 	}
 	w.PrintField("Moved", moved)
 	if r.WaitingShards > 0 {
-		w.PrintField("Waiting", display.Plural(r.WaitingShards, "shard")+": no drive can accept them; add drives, or bring failed drives back online")
+		w.PrintField("Waiting", display.Plural(r.WaitingShards, "shard")+": their drive is offline, or no drive can accept them; bring drives back, or add more")
 	}
 	if !r.Surveyed {
 		w.PrintField("", "incomplete: some nodes are still calculating")

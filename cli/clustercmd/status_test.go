@@ -138,9 +138,9 @@ func TestDrainProgressReportsBlockers(t *testing.T) {
 		want               string
 	}{
 		"unresponsive node": {left: -1, silent: true, want: "the remaining amount is unknown while node4 is not responding"},
-		"full drives":       {left: 100, waiting: 40, all: 100, want: "no drive can accept 40 of the shards: add drives"},
+		"full drives":       {left: 100, waiting: 40, all: 100, want: "40 of the shards cannot move: bring offline drives back, add drives"},
 		"blocked shards may all be on other drives":  {left: 100, waiting: 40, all: 140, want: "1 metadata replica to move"},
-		"some blocked shards may be on other drives": {left: 100, waiting: 50, all: 140, want: "no drive can accept 10 of the shards"},
+		"some blocked shards may be on other drives": {left: 100, waiting: 50, all: 140, want: "10 of the shards cannot move"},
 	} {
 		s := clitest.DrainingStatusFunc(1, c.left)(1)
 		s.Nodes[3].Responded = !c.silent

@@ -156,7 +156,7 @@ func (u *Upgrade) setMayStop(s *Status) {
 			u.Wait = append(u.Wait, "data movement is paused; to start, run `holdfast admin rebalance resume`")
 		}
 		if s.Rebalance.WaitingShards > 0 {
-			u.Wait = append(u.Wait, "some shards cannot move, because no drive can accept them: add drives, or free up space on full ones")
+			u.Wait = append(u.Wait, "some shards cannot move, because their drive is offline or no drive can accept them: bring drives back, add more, or free up space on full ones")
 		}
 	case !s.survivesNodeLoss:
 		u.Wait = []string{"reads would fail, because the remaining nodes do not have enough of the data"}

@@ -9,8 +9,10 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"holdfast/cluster/jobs"
 	"holdfast/cluster/outbox"
 	"holdfast/exchange/client"
+	"holdfast/internal/wait"
 	"holdfast/proto/metapb"
 )
 
@@ -62,11 +64,14 @@ func newTransferLimiter() *transferLimiter {
 // run calls transfer as soon as the limits allow it, and returns its error. The function reports
 // whether the destination accepted a request, because only such calls measure the link.
 func (l *transferLimiter) run(ctx context.Context, event *metapb.Event, transfer func() (sent bool, err error)) error {
+	stopReporting := reportWaiting(ctx)
+	defer stopReporting()
 	if outbox.IsBulk(event) {
 		if err := l.bulk.Acquire(ctx, 1); err != nil {
 			return err
 		}
 		defer l.bulk.Release(1)
+		stopReporting()
 		_, err := transfer()
 		return err
 	}
@@ -79,6 +84,7 @@ func (l *transferLimiter) run(ctx context.Context, event *metapb.Event, transfer
 	if err != nil {
 		return err
 	}
+	stopReporting()
 	start := time.Now()
 	sent, err := transfer()
 	l.mu.Lock()
@@ -93,6 +99,24 @@ func (l *transferLimiter) run(ctx context.Context, event *metapb.Event, transfer
 	l.active--
 	l.admit()
 	return err
+}
+
+// waitReportInterval is how often a waiting transfer reports progress.
+const waitReportInterval = 10 * time.Minute
+
+// reportWaiting reports progress to the job until stop is called. On a slow link, the transfers of one
+// group can wait for hours behind those of the others, which is not a stall.
+func reportWaiting(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	first := time.AfterFunc(waitReportInterval, func() {
+		for ok := true; ok; ok = wait.Sleep(ctx, waitReportInterval) == nil {
+			jobs.Advance(ctx, 0)
+		}
+	})
+	return func() {
+		first.Stop()
+		cancel()
+	}
 }
 
 // acquire waits for a free slot, and returns the number of the current window.

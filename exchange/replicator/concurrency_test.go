@@ -3,12 +3,15 @@ package replicator
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"holdfast/cluster/jobs"
 	"holdfast/exchange/client"
+	"holdfast/internal/testsupport/jobstest"
 	"holdfast/proto/metapb"
 )
 
@@ -91,6 +94,24 @@ func TestConcurrencyRecoversFromLongerRoundTrip(t *testing.T) {
 		(&simulatedLink{roundTrip: 50 * time.Millisecond, capacity: 10_000}).saturate(t, l, 0)
 		if l.limit != maxConcurrency {
 			t.Errorf("the limit is %d, want %d", l.limit, maxConcurrency)
+		}
+	})
+}
+
+func TestWaitingTransferIsNotStalled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, runner := newTransferLimiter(), jobs.New(jobstest.Leader(func(uint32) bool { return false }), slog.New(slog.DiscardHandler))
+		step := func(ctx context.Context) error {
+			return l.run(ctx, &metapb.Event{Size: 1}, func() (bool, error) { <-ctx.Done(); return false, ctx.Err() })
+		}
+		l.memory.TryAcquire(transferBudget) // held by other groups
+		go runner.Run(t.Context(), jobs.Job{Name: "events", Scope: jobs.Node, Interval: time.Second, Start: func(uint32) jobs.Task { return jobs.Task{Step: step} }})
+		if time.Sleep(3 * time.Hour); runner.Statuses()[0].State == jobs.Stalled {
+			t.Error("a waiting transfer is stalled")
+		}
+		l.memory.Release(transferBudget)
+		if time.Sleep(3 * time.Hour); runner.Statuses()[0].State != jobs.Stalled {
+			t.Error("a hung transfer is not stalled")
 		}
 	})
 }

@@ -368,6 +368,28 @@ func TestTypedNamesReachSessionsAndKeys(t *testing.T) {
 	}
 }
 
+func TestFailedRefreshIsReportedUntilOneFinishes(t *testing.T) {
+	f := newDirectoryFixture(t)
+	f.credentials()
+	f.wait(time.Minute)
+	f.Disable(f.ann)
+	commands := 0
+	f.groups.FailCommands(func(*metapb.Command) error {
+		if commands++; commands == 1 { // records the start of the refresh
+			return nil
+		}
+		return &kind.Error{Kind: kind.Full}
+	})
+	for _, pause := range []time.Duration{time.Minute, directoryProbeInterval} {
+		if f.advanceClock(pause); f.store.refreshDirectoryIfDue(t.Context()) == nil {
+			t.Errorf("no error after another %v", pause)
+		}
+	}
+	f.groups.FailCommands(nil)
+	f.wait(time.Minute)
+	check(t, f.store.refreshDirectoryIfDue(t.Context()))
+}
+
 func TestUnwritableMetadataFailsRefresh(t *testing.T) {
 	f := newDirectoryFixture(t)
 	_, state := f.credentials()

@@ -58,6 +58,19 @@ type directoryMonitor struct {
 	mu         sync.Mutex
 	emptySince time.Time // zero unless the last probe returned ldap.ErrEmpty
 	problem    string
+	// failure is the error of this node's last refresh, which started at failedAt.
+	failure  error
+	failedAt time.Time
+}
+
+// failureSince returns the error of this node's last refresh, unless one has finished since then.
+func (m *directoryMonitor) failureSince(finished time.Time) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !finished.Before(m.failedAt) {
+		return nil
+	}
+	return m.failure
 }
 
 // Jobs returns the job that keeps the records of directory users current, or none if there is no
@@ -120,9 +133,9 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 		s.setDirectoryProblem(&directoryRefresh{})
 		return nil
 	}
-	var previous time.Time
+	var previous, started time.Time
 	err = s.updateDirectoryRefresh(ctx, func(r *directoryRefresh, now time.Time) error {
-		previous = r.Finished
+		previous, started = r.Finished, now
 		// A node with a wrong setting or an empty replica must not suspend the users of the others.
 		if interval == 0 || now.Sub(r.Started).Abs() < interval || empty && now.Sub(r.SawUsers).Abs() < emptyDirectoryGrace {
 			return errNotDue
@@ -135,11 +148,20 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 	switch {
 	case errors.Is(err, errNotDue) && interval == 0:
 		return s.expireDirectoryUsers(ctx, users, previous, false)
-	case errors.Is(err, errNotDue):
-		return nil
+	case errors.Is(err, errNotDue): // must not count as a recovery of the job
+		return s.directory.failureSince(previous)
 	case err != nil:
 		return err
 	}
+	err = s.refreshDirectory(ctx, users, groups, previous, empty)
+	s.directory.mu.Lock()
+	defer s.directory.mu.Unlock()
+	s.directory.failure, s.directory.failedAt = err, started
+	return err
+}
+
+// refreshDirectory updates the records of the users and groups. previous is the end of the last refresh.
+func (s *Store) refreshDirectory(ctx context.Context, users, groups []*Entity, previous time.Time, empty bool) error {
 	failure := errors.New("all LDAP users have lost their access until the directory returns them again")
 	if !empty {
 		_, failure = s.refreshDirectoryEntities(ctx, groups, false)
