@@ -283,12 +283,21 @@ func (n *network) countLeaderless(ctx context.Context) (int, error) {
 	n.leaderCheckMu.Lock()
 	defer n.leaderCheckMu.Unlock()
 	if time.Since(n.lastLeaderCheck) > time.Second {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), readyTimeout) // other callers share the result
-		defer cancel()
-		n.numLeaderless, n.leaderErr = n.router.CountLeaderless(ctx)
+		for _, timeout := range []time.Duration{readyTimeout, readyRetryTimeout} {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout) // other callers share the result
+			n.numLeaderless, n.leaderErr = n.router.CountLeaderless(ctx)
+			if cancel(); 2*n.numLeaderless <= int(n.router.Groups())+1 || !n.reachesMostDrives() {
+				break
+			}
+		}
 		n.lastLeaderCheck = time.Now()
 	}
 	return n.numLeaderless, n.leaderErr
+}
+
+func (n *network) reachesMostDrives() bool {
+	all := n.driveStatuses()
+	return 2*len(slices.DeleteFunc(all, func(s node.Status) bool { return s.Out })) > len(all)
 }
 
 // driveStatuses returns the last known status of every drive in the cluster.

@@ -23,6 +23,9 @@ const (
 	// readyTimeout is how long /-/ready waits for the groups. Most health probes time out after one
 	// second.
 	readyTimeout = 800 * time.Millisecond
+	// readyRetryTimeout is how much longer it waits if most groups are silent although most drives are
+	// reachable. An election or a burst of load would otherwise take all nodes out of service.
+	readyRetryTimeout = 1700 * time.Millisecond
 	// startupGracePeriod is the period after startup during which any cluster-wide problem causes
 	// the node to report that it is not ready. A rolling restart therefore waits for the cluster to
 	// recover before it restarts the next node.
