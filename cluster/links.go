@@ -113,7 +113,10 @@ func (s *directoryState) ownLinks(v *View) *nodepb.Links {
 	self := s.d.cfg.Self.ID
 	own, lastBeacon := &nodepb.Links{Node: self[:], StartedNs: s.started.UnixNano()}, map[id.Node]time.Time{}
 	for _, m := range s.members {
-		lastBeacon[m.ID] = m.LastBeacon
+		// After a restart, the last report may still come from the previous run.
+		if lastBeacon[m.ID] = m.LastBeacon; m.LastBeacon.IsZero() && m.Since.After(s.reports[m.ID].last) {
+			lastBeacon[m.ID] = m.Since
+		}
 	}
 	delay := faultDelayPolls * s.currentPollInterval()
 	for i := range v.Nodes {
@@ -128,7 +131,10 @@ func (s *directoryState) ownLinks(v *View) *nodepb.Links {
 		if r, ok := s.freshReport(n.ID); ok {
 			l.NoUdp = r.last.Sub(r.first) > delay && r.last.Sub(lastBeacon[n.ID]) > delay
 		}
-		if !n.Local && (isCut(l) || l.Small || l.NoUdp) {
+		if p := s.nodes[n.ID]; p != nil {
+			l.MissedPoll = s.isRecent(p.lastMisses[0])
+		}
+		if !n.Local && (isCut(l) || l.Small || l.NoUdp || l.MissedPoll) {
 			own.Broken = append(own.Broken, l)
 		}
 	}

@@ -17,7 +17,7 @@ type Paths interface {
 	Probe(ctx context.Context, address string, path rpc.Path) error
 	// SetPath makes all later calls to address use path.
 	SetPath(address string, path rpc.Path)
-	// Redial makes the next poll of address use a new connection.
+	// Redial makes all later calls to address use new connections.
 	Redial(address string)
 }
 
@@ -102,6 +102,9 @@ func (s *directoryState) searchPath(ctx context.Context, address string) {
 	}
 	p.searching, p.lastSearch = true, now
 	current, candidates := p.current, s.candidatePaths(target.ID)
+	if relay, ok := s.steadyRelay(target.ID, candidates); ok && current == (rpc.Path{}) {
+		current = relay
+	}
 	s.startProbe(ctx, func() pathResult {
 		path, err := choosePath(ctx, current, candidates, func(ctx context.Context, path rpc.Path) (rpc.Path, error) {
 			return path, s.d.cfg.Paths.Probe(ctx, address, path)
@@ -133,6 +136,24 @@ func (s *directoryState) candidatePaths(target id.Node) []rpc.Path {
 	return paths
 }
 
+// steadyRelay returns a relay if the direct link to target flaps. That is the case if several polls of
+// target have failed recently, but none on either link of the relay. Short outages end before
+// choosePath can confirm them.
+func (s *directoryState) steadyRelay(target id.Node, candidates []rpc.Path) (rpc.Path, bool) {
+	if p := s.nodes[target]; p == nil || !s.isRecent(p.lastMisses[1]) {
+		return rpc.Path{}, false
+	}
+	for n, p := range s.nodes {
+		path := rpc.Path{Relay: p.address}
+		if r, _ := s.freshReport(n); slices.Contains(candidates, path) && !s.isRecent(r.first) && !s.isRecent(p.lastMisses[0]) && !r.link(target).GetMissedPoll() {
+			return path, true
+		}
+	}
+	return rpc.Path{}, false
+}
+
+func (s *directoryState) isRecent(t time.Time) bool { return s.d.cfg.Now().Sub(t) < stablePeriod }
+
 func (s *directoryState) pathTo(address string) rpc.Path {
 	if p := s.paths[address]; p != nil {
 		return p.current
@@ -143,7 +164,7 @@ func (s *directoryState) pathTo(address string) rpc.Path {
 // isUnstable reports whether the direct path to address is unused although it has worked recently.
 func (s *directoryState) isUnstable(address string) bool {
 	p := s.paths[address]
-	return p != nil && p.current != rpc.Path{} && p.lastWorked.After(p.switched) && s.d.cfg.Now().Sub(p.lastWorked) < stablePeriod
+	return p != nil && p.current != rpc.Path{} && p.lastWorked.After(p.switched) && s.isRecent(p.lastWorked)
 }
 
 // hasSwitchedPath reports whether the path to address has changed after the given time.
@@ -198,7 +219,8 @@ func (s *directoryState) handlePathResult(ctx context.Context, result pathResult
 	target := s.previous.view.nodeAt(result.address)
 	if result.isSearch {
 		p.searching = false
-		// A firewall can reject new connections and keep the one that the polls use.
+		// A firewall can reject new connections and keep the old ones. The node must not lead groups
+		// that only some nodes can use.
 		if result.err != nil && target != nil && target.Alive {
 			s.d.cfg.Paths.Redial(result.address)
 		}

@@ -227,6 +227,36 @@ func TestFlappingLinkStaysUnused(t *testing.T) {
 	})
 }
 
+func TestShortOutagesOfOneLinkLeadToRelay(t *testing.T) {
+	for directions, want := range map[string]string{"ab ba": "ab:unstable:c ba:unstable:c", "ab ba cb bc": ""} {
+		synctest.Test(t, func(t *testing.T) {
+			m := newMesh(t)
+			advanceTime(stablePeriod)
+			time.Sleep(wait.NextTick(pollInterval) - time.Second/4)
+			for range 6 {
+				m.set(LosesTCP, strings.Fields(directions)...)
+				advanceTime(time.Second)
+				m.set("", strings.Fields(directions)...)
+				advanceTime(3 * time.Second)
+			}
+			m.want(t, want)
+		})
+	}
+}
+
+func TestRestartedNodeIsNotBlamedForMissingBeacons(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMesh(t)
+		a := m.nodes["a"]
+		advanceTime(time.Second / 2)
+		a.update(func() {
+			a.members[nodeID("c")] = gossip.Member{Node: newStorageNode("c", ""), Alive: true, Since: time.Now()}
+		})
+		synctest.Wait()
+		m.want(t, "", "a")
+	})
+}
+
 func TestStoppedOrSlowNodeHasNoBrokenLinks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMesh(t)

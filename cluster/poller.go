@@ -47,8 +47,9 @@ type polledNode struct {
 	unreachable bool // the last poll failed
 	removed     bool // the node is no longer a poll target
 	client.Report
-	lastResponse time.Time // time of the last successful poll
-	nextPoll     time.Time // earliest time of the next poll
+	lastResponse time.Time    // time of the last successful poll
+	lastMisses   [2]time.Time // of the last two polls in which an attempt failed, the latest first
+	nextPoll     time.Time    // earliest time of the next poll
 }
 
 // pollResult is a node's response to a poll, or the error if the poll failed.
@@ -57,6 +58,7 @@ type pollResult struct {
 	address string
 	urgent  bool
 	started time.Time // of the last attempt
+	missed  bool      // an attempt has failed
 	client.Report
 	err error
 }
@@ -226,6 +228,7 @@ func (s *directoryState) startPoll(ctx context.Context, result pollResult, maxAt
 			result.started = s.d.cfg.Now()
 			result.Report, result.err = s.d.cfg.Poll(inner, result.address)
 			if cancel(); result.err != nil {
+				result.missed = true
 				s.d.ReportFailure(result.address)
 			}
 			if result.err == nil || try == maxAttempts {
@@ -251,6 +254,9 @@ func (s *directoryState) handlePollResult(result pollResult) {
 		return
 	}
 	now := s.d.cfg.Now()
+	if result.missed {
+		p.lastMisses = [2]time.Time{now, p.lastMisses[0]}
+	}
 	if result.urgent {
 		p.confirming = false
 	} else {

@@ -112,7 +112,7 @@ func (c Code) causes() []Code {
 	case NodePartitioned:
 		return []Code{LinkBroken}
 	case DriveUnreachable:
-		return []Code{NodeUnreachable, NodeUnresponsive}
+		return []Code{NodeUnreachable, NodeUnresponsive, LinkBroken}
 	case DriveLost, RebuildBlocked:
 		return []Code{NodeUnreachable}
 	case QuorumLost, GroupLeaderless, DataUnavailable, GroupDegraded, MetadataCopiesMissing:

@@ -45,41 +45,48 @@ func tcpDialer(timeout time.Duration) func(context.Context, string) (net.Conn, e
 	}
 }
 
+// route is a Path and the number of times that its connections have been replaced.
+type route struct {
+	Path
+	redials int
+}
+
 // SetPath makes new calls to address use path. Calls in progress continue on their connections.
 func (p *Pool) SetPath(address string, path Path) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	paths := map[string]Path{}
-	if old := p.paths.Load(); old != nil {
-		maps.Copy(paths, *old)
-	}
-	if paths[address] = path; path == (Path{}) {
-		delete(paths, address)
-	}
-	p.paths.Store(&paths)
+	p.updateRoute(address, func(r *route) { *r = route{Path: path} })
 }
 
-func (p *Pool) path(address string) Path {
-	if paths := p.paths.Load(); paths != nil {
-		return (*paths)[address]
-	}
-	return Path{}
-}
+// Redial makes new calls to address use new connections on the same path.
+func (p *Pool) Redial(address string) { p.updateRoute(address, func(r *route) { r.redials++ }) }
 
-// Redial makes the next unary call to address open a new connection.
-func (p *Pool) Redial(address string) {
+func (p *Pool) updateRoute(address string, edit func(*route)) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if key := (linkKey{address, 0}); p.links[key] != nil {
-		p.dropLink(key, p.links[key])
+	routes, r := map[string]route{}, p.route(address)
+	if old := p.routes.Load(); old != nil {
+		maps.Copy(routes, *old)
 	}
+	edit(&r)
+	if routes[address] = r; r == (route{}) {
+		delete(routes, address)
+	}
+	p.routes.Store(&routes)
 }
+
+func (p *Pool) route(address string) route {
+	if routes := p.routes.Load(); routes != nil {
+		return (*routes)[address]
+	}
+	return route{}
+}
+
+func (p *Pool) path(address string) Path { return p.route(address).Path }
 
 // WithPath returns a separate Pool that uses path for address, so that the path can be tested without
 // affecting other calls. The caller must close it.
 func (p *Pool) WithPath(address string, path Path) *Pool {
 	test := NewPool(p.identity, p.dialSocket)
-	test.paths.Store(p.paths.Load())
+	test.routes.Store(p.routes.Load())
 	test.SetPath(address, path)
 	return test
 }

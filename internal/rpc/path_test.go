@@ -72,6 +72,19 @@ func TestRelayCarriesConnectionsOverCutLink(t *testing.T) {
 	}
 }
 
+func TestRedialOutdatesChannels(t *testing.T) {
+	target, pool := serveChannels(t, make(chan error, 2)), rpctest.New(t, nil).Pool
+	for range 2 {
+		c, err := pool.Channel(t.Context(), target.Address, echoChannel)
+		if err != nil || c.IsOutdated() {
+			t.Fatal(err)
+		}
+		if pool.Redial(target.Address); !c.IsOutdated() {
+			t.Error("the channel is not outdated")
+		}
+	}
+}
+
 func TestRelayConnectsOnlyToMembers(t *testing.T) {
 	stranger := rpctest.NewProxy(t, serveChannels(t, make(chan error, 1)).Address)
 	pool := rpctest.New(t, nil).Pool

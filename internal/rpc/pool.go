@@ -23,7 +23,7 @@ import (
 type Pool struct {
 	identity   *Identity
 	dialSocket func(ctx context.Context, address string) (net.Conn, error)
-	paths      atomic.Pointer[map[string]Path] // by address; replaced while holding mu, never modified
+	routes     atomic.Pointer[map[string]route] // by address; replaced while holding mu, never modified
 	onFailure  atomic.Pointer[func(address string)]
 
 	mu     sync.Mutex
@@ -48,7 +48,7 @@ type linkKey struct {
 type link struct {
 	conn       *grpc.ClientConn
 	generation uint64 // Identity.generation when the link was created
-	path       Path
+	route      route
 	failure    atomic.Pointer[error]
 
 	calls    int // calls in progress; calls and lastUsed are guarded by Pool.mu
@@ -109,9 +109,9 @@ func (p *Pool) acquireLink(key linkKey) (*link, error) {
 	return l, nil
 }
 
-// isOutdated reports whether l was created with an earlier certificate or on another path.
+// isOutdated reports whether l was created with an earlier certificate or route.
 func (p *Pool) isOutdated(l *link, address string) bool {
-	return l.generation != p.identity.generation.Load() || l.path != p.path(address)
+	return l.generation != p.identity.generation.Load() || l.route != p.route(address)
 }
 
 // leastBusyLink returns the key of the stream connection to address that has the fewest calls in
@@ -171,7 +171,7 @@ func (p *Pool) sweep(now time.Time) {
 }
 
 func (p *Pool) dial(address string) (*link, error) {
-	l := &link{generation: p.identity.generation.Load(), path: p.path(address)}
+	l := &link{generation: p.identity.generation.Load(), route: p.route(address)}
 	failed := func(err error) {
 		if err == nil {
 			l.failure.Store(nil)
@@ -182,9 +182,9 @@ func (p *Pool) dial(address string) (*link, error) {
 	}
 	var err error
 	l.conn, err = grpc.NewClient("passthrough:///"+address,
-		grpc.WithTransportCredentials(&creds{identity: p.identity, dialed: address, relay: l.path.Relay, onHandshake: failed}),
+		grpc.WithTransportCredentials(&creds{identity: p.identity, dialed: address, relay: l.route.Relay, onHandshake: failed}),
 		grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			c, err := p.connect(ctx, address, l.path)
+			c, err := p.connect(ctx, address, l.route.Path)
 			if err != nil {
 				failed(err)
 			}

@@ -84,7 +84,11 @@ func (p *Pool) connectTarget(ctx context.Context, c *Channel, isMember func(stri
 	if !isMember(address) {
 		return nil, kind.New(kind.Unavailable, "no node of the cluster has the address %q", address)
 	}
-	return p.connect(ctx, address, p.unrelayedPath(address))
+	target, err := p.connect(ctx, address, p.unrelayedPath(address))
+	if err != nil {
+		p.reportFailure(address)
+	}
+	return target, err
 }
 
 // splice copies in both directions. When one direction ends, the other gets drainTimeout to end too.

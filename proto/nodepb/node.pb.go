@@ -1409,12 +1409,13 @@ func (x *Links) GetStartedNs() int64 {
 // Link describes a node's link to one peer.
 type Link struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Peer          []byte                 `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`                 // 16-byte node ID
-	Unreachable   bool                   `protobuf:"varint,2,opt,name=unreachable,proto3" json:"unreachable,omitempty"`  // polls of the peer fail
-	Small         bool                   `protobuf:"varint,3,opt,name=small,proto3" json:"small,omitempty"`              // connections to the peer use small packets
-	Relay         []byte                 `protobuf:"bytes,4,opt,name=relay,proto3" json:"relay,omitempty"`               // ID of the node that forwards connections to the peer, or empty
-	NoUdp         bool                   `protobuf:"varint,5,opt,name=no_udp,json=noUdp,proto3" json:"no_udp,omitempty"` // the peer is running, but its UDP packets do not arrive
-	Unstable      bool                   `protobuf:"varint,6,opt,name=unstable,proto3" json:"unstable,omitempty"`        // a direct connection has worked recently, but is not used yet
+	Peer          []byte                 `protobuf:"bytes,1,opt,name=peer,proto3" json:"peer,omitempty"`                                // 16-byte node ID
+	Unreachable   bool                   `protobuf:"varint,2,opt,name=unreachable,proto3" json:"unreachable,omitempty"`                 // polls of the peer fail
+	Small         bool                   `protobuf:"varint,3,opt,name=small,proto3" json:"small,omitempty"`                             // connections to the peer use small packets
+	Relay         []byte                 `protobuf:"bytes,4,opt,name=relay,proto3" json:"relay,omitempty"`                              // ID of the node that forwards connections to the peer, or empty
+	NoUdp         bool                   `protobuf:"varint,5,opt,name=no_udp,json=noUdp,proto3" json:"no_udp,omitempty"`                // the peer is running, but its UDP packets do not arrive
+	Unstable      bool                   `protobuf:"varint,6,opt,name=unstable,proto3" json:"unstable,omitempty"`                       // a direct connection has worked recently, but is not used yet
+	MissedPoll    bool                   `protobuf:"varint,7,opt,name=missed_poll,json=missedPoll,proto3" json:"missed_poll,omitempty"` // a poll of the peer has failed recently
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1487,6 +1488,13 @@ func (x *Link) GetNoUdp() bool {
 func (x *Link) GetUnstable() bool {
 	if x != nil {
 		return x.Unstable
+	}
+	return false
+}
+
+func (x *Link) GetMissedPoll() bool {
+	if x != nil {
+		return x.MissedPoll
 	}
 	return false
 }
@@ -1653,14 +1661,16 @@ const file_node_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\fR\x04node\x12.\n" +
 	"\x06broken\x18\x02 \x03(\v2\x16.holdfast.node.v1.LinkR\x06broken\x12\x1d\n" +
 	"\n" +
-	"started_ns\x18\x03 \x01(\x03R\tstartedNs\"\x9b\x01\n" +
+	"started_ns\x18\x03 \x01(\x03R\tstartedNs\"\xbc\x01\n" +
 	"\x04Link\x12\x12\n" +
 	"\x04peer\x18\x01 \x01(\fR\x04peer\x12 \n" +
 	"\vunreachable\x18\x02 \x01(\bR\vunreachable\x12\x14\n" +
 	"\x05small\x18\x03 \x01(\bR\x05small\x12\x14\n" +
 	"\x05relay\x18\x04 \x01(\fR\x05relay\x12\x15\n" +
 	"\x06no_udp\x18\x05 \x01(\bR\x05noUdp\x12\x1a\n" +
-	"\bunstable\x18\x06 \x01(\bR\bunstable\"\x1b\n" +
+	"\bunstable\x18\x06 \x01(\bR\bunstable\x12\x1f\n" +
+	"\vmissed_poll\x18\a \x01(\bR\n" +
+	"missedPoll\"\x1b\n" +
 	"\x05Chunk\x12\x12\n" +
 	"\x04data\x18\x0f \x01(\fR\x04data2\xba\x05\n" +
 	"\x06Shards\x12G\n" +
