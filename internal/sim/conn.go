@@ -64,6 +64,7 @@ func (c *conn) SetWriteDeadline(t time.Time) error {
 type pipe struct {
 	net  *Network
 	link link
+	path path
 
 	mu            sync.Mutex
 	segments      []segment
@@ -78,10 +79,11 @@ type pipe struct {
 type segment struct {
 	arrival time.Time
 	data    []byte
+	large   bool // needs a packet that DropLargePackets drops
 }
 
-func newPipe(n *Network, route link) *pipe {
-	return &pipe{net: n, link: route, changed: make(chan struct{})}
+func newPipe(n *Network, route link, p path) *pipe {
+	return &pipe{net: n, link: route, path: p, changed: make(chan struct{})}
 }
 
 func (pi *pipe) signal() {
@@ -97,7 +99,7 @@ func (pi *pipe) signalLocked() {
 
 func (pi *pipe) write(p []byte) (int, error) {
 	pi.net.mu.Lock()
-	delay := pi.net.transitTime(pi.link)
+	delay := pi.net.transitTime(pi.link) + pi.net.retransmissionDelay(pi.link, len(p), pi.path.segmentSize)
 	pi.net.writes[pi.link]++
 	pi.net.mu.Unlock()
 	pi.mu.Lock()
@@ -114,7 +116,7 @@ func (pi *pipe) write(p []byte) (int, error) {
 	if at := now.Add(delay); at.After(pi.lastArrival) {
 		pi.lastArrival = at
 	}
-	pi.segments = append(pi.segments, segment{pi.lastArrival, append([]byte(nil), p...)})
+	pi.segments = append(pi.segments, segment{pi.lastArrival, append([]byte(nil), p...), min(len(p), pi.path.segmentSize) > maxSmallPayload})
 	pi.signalLocked()
 	return len(p), nil
 }
@@ -134,8 +136,11 @@ func (pi *pipe) closeWithError(err error) {
 
 func (pi *pipe) read(p []byte) (int, error) {
 	for {
-		cut := pi.net.isCut(pi.link)
+		// Hold both locks, so that the signal for a change of the link cannot be missed.
+		pi.net.mu.Lock()
 		pi.mu.Lock()
+		cut, dropsLarge := pi.net.cut[pi.link] || pi.net.blocksConnections(pi.path.dialed), pi.net.drops(pi.link, DropLargePackets)
+		pi.net.mu.Unlock()
 		now, wait := time.Now(), time.Duration(-1)
 		switch {
 		case pi.closed:
@@ -144,13 +149,13 @@ func (pi *pipe) read(p []byte) (int, error) {
 		case !pi.readDeadline.IsZero() && !now.Before(pi.readDeadline):
 			pi.mu.Unlock()
 			return 0, os.ErrDeadlineExceeded
-		case cut:
+		case cut, dropsLarge && len(pi.segments) > 0 && pi.segments[0].large:
 		case len(pi.segments) == 0 && pi.endErr != nil:
 			defer pi.mu.Unlock()
 			return 0, pi.endErr
 		case len(pi.segments) > 0 && !now.Before(pi.segments[0].arrival):
 			defer pi.mu.Unlock()
-			return pi.readArrived(p, now), nil
+			return pi.readArrived(p, now, dropsLarge), nil
 		case len(pi.segments) > 0:
 			wait = pi.segments[0].arrival.Sub(now)
 		}
@@ -172,10 +177,10 @@ func (pi *pipe) read(p []byte) (int, error) {
 	}
 }
 
-// readArrived copies the data that has arrived by the given time into p. The caller must hold the
-// pipe's lock.
-func (pi *pipe) readArrived(p []byte, now time.Time) (n int) {
-	for n < len(p) && len(pi.segments) > 0 && !now.Before(pi.segments[0].arrival) {
+// readArrived copies the data that has arrived by the given time into p. If dropsLarge is set, it
+// stops at the first large segment. The caller must hold the pipe's lock.
+func (pi *pipe) readArrived(p []byte, now time.Time, dropsLarge bool) (n int) {
+	for n < len(p) && len(pi.segments) > 0 && !now.Before(pi.segments[0].arrival) && (!dropsLarge || !pi.segments[0].large) {
 		m := copy(p[n:], pi.segments[0].data)
 		n += m
 		if pi.segments[0].data = pi.segments[0].data[m:]; len(pi.segments[0].data) == 0 {

@@ -13,6 +13,9 @@
 //
 // For half of the seeds, the erasure scheme also changes at random times (see schemes_test.go).
 //
+// The network can also break partly: between two nodes, in one direction, or only for some packets
+// (see links_test.go).
+//
 // One of the faults makes a single write, sync, create or rename fail with ENOSPC or EDQUOT (see
 // nospace_test.go). It does not affect Badger's files, which scripts/faults covers.
 package sim

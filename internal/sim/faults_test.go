@@ -36,6 +36,7 @@ func allFaults() []fault {
 		{"crash of all", crashAll},
 		{"restart", restart},
 		{"partition", partition},
+		{"broken link", breakLink},
 		{"slow network", slowNetwork},
 		{"lossy gossip", lossyGossip},
 		{"damaged tables", func(c *cluster, n *node) bool { return c.corruptRandomDrive(n, randomTableByte) }},

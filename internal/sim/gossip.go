@@ -72,7 +72,7 @@ func (t *Transport) WriteTo(b []byte, address string) (time.Time, error) {
 	defer n.mu.Unlock()
 	times := 1
 	switch chance := n.rand.Float64(); {
-	case n.cut[w] || chance < n.loss:
+	case n.cut[w] || chance < n.loss || n.dropsDatagram(w, len(b)):
 		times = 0
 	case chance < 2*n.loss:
 		times = 2

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -9,10 +10,12 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"holdfast/internal/rpc"
 )
 
 // Network is an in-memory network of hosts, identified by IP address. Each direction of a link can
-// be cut or delayed separately.
+// be cut, filtered or delayed separately.
 type Network struct {
 	mu        sync.Mutex
 	rand      *rand.Rand
@@ -20,6 +23,7 @@ type Network struct {
 	packets   map[string]*Transport
 	conns     map[*conn]bool
 	cut       map[link]bool
+	filters   map[link]Filter
 	delay     map[link]time.Duration
 	writes    map[link]int // number of stream writes so far
 	loss      float64      // packet loss rate
@@ -39,12 +43,13 @@ const (
 func NewNetwork(r *rand.Rand) *Network {
 	return &Network{
 		rand: r, listeners: map[string]*listener{}, packets: map[string]*Transport{}, conns: map[*conn]bool{},
-		cut: map[link]bool{}, delay: map[link]time.Duration{}, writes: map[link]int{}, port: 20_000,
+		cut: map[link]bool{}, filters: map[link]Filter{}, delay: map[link]time.Duration{}, writes: map[link]int{}, port: 20_000,
 	}
 }
 
 // SetLinkCut cuts or restores the link from one host to another. Data in flight is delivered once
-// the link is restored, as if TCP had retransmitted it.
+// the link is restored, as if TCP had retransmitted it. Unlike with DropAll, established connections
+// still deliver data in the opposite direction.
 func (n *Network) SetLinkCut(from, to string, cut bool) {
 	n.updateLinks(func() { n.cut[link{from, to}] = cut })
 }
@@ -136,7 +141,7 @@ func (h *Host) Listen(address string) (net.Listener, error) {
 }
 
 // Dial is like net.Dial for TCP. It times out if the host is cut off, and returns ECONNREFUSED if
-// nothing is listening.
+// nothing is listening. It honors rpc.SegmentLimit.
 func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	fault := func(err error) error { return &net.OpError{Op: "dial", Net: "tcp", Addr: addr(address), Err: err} }
 	to, _, err := net.SplitHostPort(address)
@@ -146,8 +151,8 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	forward, back := link{h.ip, to}, link{to, h.ip}
 	n := h.net
 	n.mu.Lock()
-	silent, l := n.cut[forward] || n.cut[back] || h.isCrashed(), n.listeners[address]
-	delay := n.transitTime(forward) + n.transitTime(back)
+	silent, l := n.cut[forward] || n.cut[back] || n.blocksConnections(forward) || h.isCrashed(), n.listeners[address]
+	delay := n.transitTime(forward) + n.transitTime(back) + n.timeoutDelay(forward, synTimeout) + n.timeoutDelay(back, synTimeout)
 	n.mu.Unlock()
 	if silent || delay > dialTimeout {
 		delay = dialTimeout
@@ -170,7 +175,8 @@ func (h *Host) Dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	n.port++
 	own := fmt.Sprintf("%s:%d", h.ip, 20_000+n.port%40_000)
-	a, b := newPipe(n, forward), newPipe(n, back)
+	p := path{dialed: forward, segmentSize: cmp.Or(rpc.SegmentLimit(ctx), defaultSegmentSize)}
+	a, b := newPipe(n, forward, p), newPipe(n, back, p)
 	near, far := &conn{host: h, local: own, remote: address, in: b, out: a}, &conn{host: l.host, local: address, remote: own, in: a, out: b}
 	select {
 	case l.ready <- far:
@@ -187,12 +193,6 @@ func (n *Network) transitTime(route link) time.Duration {
 		return latency
 	}
 	return latency + n.delay[route] + time.Duration(n.rand.Int64N(int64(jitter)))
-}
-
-func (n *Network) isCut(route link) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return n.cut[route]
 }
 
 type addr string

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// replaceNode adds a new node and drains an old one while other faults continue. It runs at most
-// once per seed.
+// replaceNode adds a new node and drains an old one while other faults continue. Half of the drains
+// start together with a broken link. It runs at most once per seed.
 func replaceNode(c *cluster, old *node) bool {
 	if len(c.nodes) == 1 || c.leaving != nil || c.hasUnrepairedDamage() { // corruption on a retired drive is never repaired
 		return false
@@ -22,6 +22,9 @@ func replaceNode(c *cluster, old *node) bool {
 		if s := c.anyServer(); s != nil {
 			_, err := s.Operator.DrainNode(c.t.Context(), old.name)
 			c.logEvent("draining %s: %v", old.name, err)
+		}
+		if c.rand.IntN(2) == 0 {
+			breakLink(c, []*node{old, fresh}[c.rand.IntN(2)])
 		}
 	})
 	return true

@@ -36,6 +36,7 @@ func enabledSingleFaults() (all []singleFault) {
 	for _, s := range []singleFault{
 		{"crash", crashAlone, 2},
 		{"restart", restartAlone, 2},
+		{"link", breakLinkAlone, 2},
 		{"drive", failDrive, 1},
 		{"logs", corruptLogs, 1},
 		{"dead", corruptWithDeadDrive, 1},
