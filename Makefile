@@ -32,7 +32,7 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long backup receivers bytes cluster cluster-all sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long backup receivers bytes cluster cluster-all links sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
@@ -41,7 +41,7 @@ build:
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
 check: PARTS := fmt lint vulns console test integration race clients minio-diff faults media receivers bytes walk worst cluster sites rescue rolling
 check-long: PARTS := limits race-all rabbitmq vault firefox clients-all faults media-long backup sites sites-upgrade sites-sse-c rolling old-drives \
-	cluster-all cluster-long power refill ssd grow seeds histories fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
+	cluster-all cluster-long links power refill ssd grow seeds histories fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -202,6 +202,13 @@ cluster-all:
 cluster-long:
 	go run ./scripts/faults cluster --only 'cut n1 off,wipe n2,drives gone,amid,clock,slow disk,drain,rolling'
 	go run ./scripts/faults cluster --disks --only 'hangs for good,write fails,read fails'
+
+# Breaks the network partly, on three and four nodes, in simulated and in real clusters. make
+# integration runs four of the simulated cases.
+links:
+	go test -tags integration ./internal/sim -run TestReadyNodesServeWithBrokenLinks -bench '^$$' -timeout 0 -all-links
+	go run ./scripts/faults links
+	go run ./scripts/faults links --drain
 
 # Runs two clusters that replicate to each other, through a network partition and the loss of one
 # site.

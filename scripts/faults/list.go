@@ -31,6 +31,8 @@ var guarantees = []guarantee{
 		harnessCommand + "kill --rounds 8", harnessCommand + "kill --rounds 10000"},
 	{"linearizable", "Operations through all nodes are linearizable while nodes are killed, paused and partitioned.",
 		harnessCommand + "cluster --short --only linear", harnessCommand + "cluster --only linear"},
+	{"broken-links", "With one link broken or one node impaired, a majority of the nodes stays ready, requests through them succeed (after 10 s, with TEST_LIMITS=1), operations are linearizable, and the status names the link.",
+		harnessCommand + "links --nodes 3 --only pair", harnessCommand + "links"},
 	{"events", "Every bucket event is delivered to its webhook at least once and in per-key order, while the server, nodes and webhook crash or hang.",
 		harnessCommand + "events --rounds 8", harnessCommand + "cluster --only events"},
 	{"receivers", "The server reports accurate status for event receivers, a second site and a third-party store while each is down, hung, full, rejecting requests or slow. All changes are delivered once they recover.",
@@ -108,7 +110,7 @@ func commandRequirements(command string) (requirements []requirement) {
 	switch {
 	case ours && strings.HasPrefix(args, "walk"):
 		return walkRequirements()
-	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "grow") || strings.HasPrefix(args, "bytes")):
+	case ours && (strings.HasPrefix(args, "upgrade") || strings.HasPrefix(args, "sites") || strings.HasPrefix(args, "rescue") || strings.HasPrefix(args, "worst") || strings.HasPrefix(args, "ssd") || strings.HasPrefix(args, "grow") || strings.HasPrefix(args, "links") || strings.HasPrefix(args, "bytes")):
 		return clusterRequirements(false)
 	case ours && strings.HasPrefix(args, "backup"):
 		return backupRequirements()

@@ -24,6 +24,8 @@
 //	go run ./scripts/faults cluster --disks      cut the power of one or all nodes, fill file systems, and make system calls
 //	                                             fail or falsely succeed (requires strace)
 //	go run ./scripts/faults cluster --only clock move the clocks of nodes forward and backward
+//	go run ./scripts/faults links                cut one link, close ports, and drop large or random packets, on three and
+//	                                             four nodes (--drain: while a node is replaced)
 //	go run ./scripts/faults media  --for 30m     inject bad sectors, stalls, I/O errors, EMFILE and ENOMEM into one, some or
 //	                                             all drives on ext4 and XFS (--layout: nodes x drives, such as 1x6,3x2)
 //	go run ./scripts/faults refill               fill and empty a cluster on small ext4 and btrfs file systems, one with a
@@ -121,7 +123,7 @@ func main() {
 
 // commands maps names to the commands that are not in serverTests.
 var commands = map[string]func(args []string) error{
-	"cluster": clusterMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "backup": backupMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "media": mediaMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
+	"cluster": clusterMain, "links": linksMain, "bytes": integrityMain, "refill": refillMain, "upgrade": upgradeMain, "sites": sitesMain, "backup": backupMain, "rescue": rescueMain, "worst": disasterMain, "ssd": ssdMain, "media": mediaMain, "grow": growMain, "walk": walkMain, "compose": composeMain, "plants": plantsMain, "census": censusMain, "fuzz": fuzzMain, "--list": listMain,
 	steps.Subcommand: steps.Exec, disk.ServerSubcommand: disk.Serve, receivers.KafkaSubcommand: receivers.RunKafka,
 	receivers.StoreSubcommand: func(args []string) error { return receivers.RunStore(args, rootCredentials()) },
 }

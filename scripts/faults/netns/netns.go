@@ -74,6 +74,15 @@ func (n *Net) DropTraffic(ctx context.Context, from, to *Host) error {
 	return runCommands(ctx, fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s -j DROP", to.Name, from.IP))
 }
 
+// DropMatching silently drops the packets from one host to another that match an iptables
+// expression. It turns off segmentation offload on the sender, so that the expression applies to
+// the packets that a physical link would carry.
+func (n *Net) DropMatching(ctx context.Context, from, to *Host, match string) error {
+	return runCommands(ctx,
+		fmt.Sprintf("ip -n %s link set eth0 gso_max_segs 1", from.Name),
+		fmt.Sprintf("ip netns exec %s iptables -w -A INPUT -s %s %s -j DROP", to.Name, from.IP, match))
+}
+
 // ResetConnections makes h reply with a TCP reset to every incoming packet that has the given
 // source or destination port. The effect lasts until Heal is called.
 func (n *Net) ResetConnections(ctx context.Context, h *Host, port string) error {
