@@ -186,6 +186,10 @@ var plantedBugs = []plantedBug{
 	{"histories of metadata drives keep one token", "cluster/restoreguard/watcher.go", "n != w.committed {", "n < w.committed {", "./cluster/restoreguard", "TestRestoredVoterIsReportedAfterRestart"},
 	{"histories lose their last write without a report", "meta/replica/election.go", "l.missedVoter.Store(true)", "", "./meta/replica", "TestFirstElectionAfterCleanStopAwaitsLastWrite"},
 	{"histories lose shards before a recovery is acknowledged", "cluster/recoveries.go", "g.paused = len(all.Pending()) > 0", "g.paused = len(all.Pending()) < 0", "./cluster", "TestDeletionsPauseUntilAcknowledged"},
+	{"links that are cut get no relay", "cluster/paths.go", "len(paths) + maxRelayProbes", "len(paths)", "./cluster", "TestBrokenLinksAreAvoidedAndNamedOnAllNodes"},
+	{"links that are blocked let a lost drive register again", "cluster/snapshot.go", "(v.Local && shutOut)", "(false && shutOut)", "./cluster", "TestNodeBehindFirewallDoesNotRegisterAgain"},
+	{"links that flap briefly stay in use", "cluster/paths.go", "current = relay", "_ = relay", "./cluster", "TestShortOutagesOfOneLinkLeadToRelay"},
+	{"links through a relay admit a clone", "internal/rpc/admission.go", "c.greetOnly, c.relay", `c.greetOnly, ""`, "./internal/rpc", "TestRelayedCloneIsCheckedThroughRelay"},
 	{"If-None-Match writes through two nodes both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", harnessPkg, "cluster --short --only linear"},
 }
 
