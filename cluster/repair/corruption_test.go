@@ -61,26 +61,29 @@ func TestDeepScrubIdentifiesCorruptShardsByChecksum(t *testing.T) {
 // A read of corrupt data must fail before the last byte, and the client's retry must return the
 // correct data.
 func TestCorruptReadFailsBeforeCompletion(t *testing.T) {
-	w := newTestEnv(t, 6)
-	w.corruptSilently(1, 4)
-	for key, body := range w.bodies {
-		for attempt := 1; ; attempt++ {
-			r, err := w.engine.Get(t.Context(), object.GetRequest{Bucket: "b", Key: key})
-			must(t, err)
-			var out bytes.Buffer
-			_, err = r.WriteTo(t.Context(), &out)
-			r.Close()
-			if err == nil && !bytes.Equal(out.Bytes(), body) {
-				t.Fatalf("%s: read completed with corrupt data", key)
-			}
-			if err == nil {
-				break
-			}
-			if attempt == 2 || out.Len() == len(body) {
-				t.Fatalf("%s: attempt %d: %d of %d bytes, %v", key, attempt, out.Len(), len(body), err)
+	// In real time, the check after a failed read can skip a corrupt shard that seems slow.
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestEnv(t, 6)
+		w.corruptSilently(1, 4)
+		for key, body := range w.bodies {
+			for attempt := 1; ; attempt++ {
+				r, err := w.engine.Get(t.Context(), object.GetRequest{Bucket: "b", Key: key})
+				must(t, err)
+				var out bytes.Buffer
+				_, err = r.WriteTo(t.Context(), &out)
+				r.Close()
+				if err == nil && !bytes.Equal(out.Bytes(), body) {
+					t.Fatalf("%s: read completed with corrupt data", key)
+				}
+				if err == nil {
+					break
+				}
+				if attempt == 2 || out.Len() == len(body) {
+					t.Fatalf("%s: attempt %d: %d of %d bytes, %v", key, attempt, out.Len(), len(body), err)
+				}
 			}
 		}
-	}
+	})
 }
 
 // Three of six shards are corrupt.
