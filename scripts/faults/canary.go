@@ -85,9 +85,10 @@ func (s *scenarioRunner) checkNetworkTraffic(ctx context.Context) error {
 	ended := make(chan error, 1)
 	go func() { ended <- capture.Run(listening) }()
 	errSent := s.transferCanaries(ctx)
-	report := capture.Report()
 	stop()
-	if err := errors.Join(errSent, <-ended, capture.Close()); err != nil {
+	errRun := <-ended
+	report := capture.Report()
+	if err := errors.Join(errSent, errRun, capture.Close()); err != nil {
 		return err
 	}
 	s.logf("capture: %d packets (%.1f MB) between nodes, %d dropped; control string found in %d (%s)",

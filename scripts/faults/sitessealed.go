@@ -116,9 +116,10 @@ func (t *sealedTest) replicateUnderCapture(ctx context.Context) error {
 	if err == nil {
 		err = t.rotateUnderFaults(ctx)
 	}
-	seen := capture.Report()
 	stop()
-	if err := errors.Join(err, <-ended, capture.Close()); err != nil {
+	errRun := <-ended
+	seen := capture.Report()
+	if err := errors.Join(err, errRun, capture.Close()); err != nil {
 		return err
 	}
 	if seen.Found[plainName] == 0 || seen.Dropped > 0 {

@@ -69,17 +69,25 @@ func Start(hosts []netip.Addr, patterns map[string][]byte) (*Sniffer, error) {
 	return s, nil
 }
 
-// Run processes captured packets until ctx is done.
+// Run processes captured packets until ctx is done, and then the packets that are still buffered.
 func (s *Sniffer) Run(ctx context.Context) error {
 	defer close(s.done)
 	packet := make([]byte, snapLen)
-	for ctx.Err() == nil {
-		n, from, err := unix.Recvfrom(s.fd, packet, 0)
+	for backlog := 2 * bufferBytes; backlog > 0; { // the kernel doubles the size of the buffer
+		flags := 0
+		if ctx.Err() != nil {
+			flags = unix.MSG_DONTWAIT
+		}
+		n, from, err := unix.Recvfrom(s.fd, packet, flags)
 		switch {
+		case errors.Is(err, unix.EAGAIN) && flags != 0:
+			return nil
 		case errors.Is(err, unix.EAGAIN), errors.Is(err, unix.EINTR):
 			continue
 		case err != nil:
 			return fmt.Errorf("sniff: read: %w", err)
+		case flags != 0:
+			backlog -= n
 		}
 		// Skip outgoing packets, which were already seen when they entered the bridge.
 		if ll, ok := from.(*unix.SockaddrLinklayer); ok && ll.Pkttype == unix.PACKET_OUTGOING {
