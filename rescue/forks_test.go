@@ -118,12 +118,14 @@ func TestForkWithinTermIsSavedSeparately(t *testing.T) {
 	for name, c := range map[string]struct {
 		winner, offline forkSide
 		withoutKept     bool
+		withoutTokens   bool
 	}{
 		"loser has the longer log and the later clock": {winner: forkSide{0, 10, early}, offline: forkSide{0, 20, late}},
 		"winner has truncated its log":                 {winner: forkSide{30, 30, early}, offline: forkSide{0, 20, late}},
 		"loser has truncated the reported entry":       {winner: forkSide{0, 10, early}, offline: forkSide{5, 20, late}},
 		"both have truncated their logs":               {winner: forkSide{10, 10, late}, offline: forkSide{20, 20, early}},
 		"only the start tokens show the fork":          {winner: forkSide{30, 30, late}, offline: forkSide{0, 20, early}, withoutKept: true},
+		"only the quarantine shows the fork":           {winner: forkSide{30, 30, early}, offline: forkSide{0, 20, late}, withoutTokens: true},
 		"only the logs show the fork":                  {winner: forkSide{0, 10, late}, offline: forkSide{0, 20, early}, withoutKept: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,6 +133,11 @@ func TestForkWithinTermIsSavedSeparately(t *testing.T) {
 			if !c.withoutKept {
 				kept := &raftstate.Kept{Fork: history.Fork{Entry: c.winner.entry(2), Checksum: uint32(xxh3.Hash(c.winner.command(2)))}}
 				drives = append(drives, forkSide{last: 3, clockMs: c.offline.clockMs}.write(t, quarantined, kept))
+			}
+			for _, dir := range drives {
+				if c.withoutTokens {
+					check(t, os.Remove(filepath.Join(dir, "start.json")))
+				}
 			}
 			report, dir := run(t, drives...)
 			if !slices.Equal(readCurrentFiles(t, dir), slices.Sorted(maps.Values(winner.objects))) || report.IsComplete() {
