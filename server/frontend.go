@@ -68,8 +68,9 @@ type frontend struct {
 
 type handlers struct {
 	s3, admin, iam http.Handler
-	since          time.Time   // when the engine started
-	seenHealthy    atomic.Bool // whether the cluster has been fully healthy at any time since the engine started
+	since          time.Time                 // when the engine started
+	seenHealthy    atomic.Bool               // whether the cluster has been fully healthy at any time since the engine started
+	cutOffAt       atomic.Pointer[time.Time] // see isReconnecting
 }
 
 // start begins routing requests to the S3, admin and IAM/STS handlers.

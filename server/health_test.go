@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"holdfast/cluster"
 	"holdfast/identity/oidc"
 )
 
@@ -19,6 +20,27 @@ func newTestOpsHandler(reasons ...string) *opsHandler {
 		checkReadiness: func(*http.Request) ([]string, []string) { return reasons, nil },
 		checkQuorum:    func(context.Context, bool, bool) ([]string, bool) { return reasons, len(reasons) == 0 },
 		metrics:        http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("figures")) }),
+	}
+}
+
+func TestNodeThatWasCutOffWaitsForItsPolls(t *testing.T) {
+	h, start := &handlers{}, time.Now()
+	for i, c := range []struct {
+		at                 time.Duration
+		reached            int // of three nodes, including this one
+		readsFailing, want bool
+	}{
+		{0, 2, true, false}, {0, 2, false, false}, // an election after the loss of another node
+		{0, 1, true, false}, {time.Second, 1, false, true}, {time.Second, 2, false, true}, {reconnectPeriod, 2, false, false},
+		{time.Minute, 1, true, false}, {time.Minute, 3, false, false},
+	} {
+		view := &cluster.View{}
+		for n := range 3 {
+			view.Nodes = append(view.Nodes, cluster.NodeView{Storage: true, Alive: n < c.reached})
+		}
+		if got := h.isReconnecting(c.readsFailing, view, start.Add(c.at)); got != c.want {
+			t.Errorf("check %d: reconnecting is %t", i, got)
+		}
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"holdfast/meta/history"
 	"holdfast/meta/raftgroup"
 	"holdfast/node"
+	"holdfast/proto/metapb"
 )
 
 // statusTimeout is how long a metrics scrape waits for the replicas.
@@ -26,6 +27,8 @@ const (
 	// readyRetryTimeout is how much longer it waits if most groups are silent although most drives are
 	// reachable. An election or a burst of load would otherwise take all nodes out of service.
 	readyRetryTimeout = 1700 * time.Millisecond
+	// reconnectPeriod exceeds the time between polls of an unreachable node.
+	reconnectPeriod = 13 * time.Second
 	// startupGracePeriod is the period after startup during which any cluster-wide problem causes
 	// the node to report that it is not ready. A rolling restart therefore waits for the cluster to
 	// recover before it restarts the next node.
@@ -77,13 +80,16 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 	if readable < scheme.K {
 		degraded = append(degraded, fmt.Sprintf("too few drives for reads: %d are readable, but scheme %s needs %d", readable, scheme, scheme.K))
 	}
+	now, readsFailing := time.Now(), 2*leaderless > groups || readable < scheme.K
 	switch {
+	case s.network != nil && h.isReconnecting(readsFailing, view, now):
+		return append(degraded, "reconnecting to the other nodes"), nil
 	case view.ShutOut:
 		return append(degraded, "no other node can connect to this node; check that the firewalls allow its peer port"), nil
 	case view.MissedNodes > 0 && len(degraded) > 0:
 		return append(degraded, "this node cannot reach nodes that other nodes can; check the network"), nil
 	}
-	if h.isUnready(degraded, 2*leaderless > groups || readable < scheme.K, time.Now()) {
+	if h.isUnready(degraded, readsFailing, now) {
 		return degraded, nil
 	}
 	return nil, degraded
@@ -97,6 +103,26 @@ func (h *handlers) isUnready(problems []string, readsFailing bool, now time.Time
 		h.seenHealthy.Store(true)
 	}
 	return readsFailing || !h.seenHealthy.Load() && now.Sub(h.since) < startupGracePeriod
+}
+
+// isReconnecting reports whether this node was recently cut off from most storage nodes, and may still
+// be waiting for the first successful poll of some. The metadata can respond sooner than that.
+func (h *handlers) isReconnecting(readsFailing bool, view *cluster.View, now time.Time) bool {
+	total, unreachable := 0, 0
+	for i := range view.Nodes {
+		if n := &view.Nodes[i]; n.Storage && n.State != metapb.Node_GONE {
+			if total++; !n.Alive {
+				unreachable++
+			}
+		}
+	}
+	if unreachable == 0 {
+		h.cutOffAt.Store(nil)
+	} else if readsFailing && 2*unreachable > total {
+		h.cutOffAt.Store(&now)
+	}
+	at := h.cutOffAt.Load()
+	return !readsFailing && at != nil && now.Sub(*at) < reconnectPeriod
 }
 
 // countLeaderless returns the number of groups that do not respond. It also returns the error from
