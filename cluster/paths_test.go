@@ -305,7 +305,7 @@ func TestNodeWithoutAnyPathMissesPeer(t *testing.T) {
 	})
 }
 
-// Otherwise the drive would alternate between lost and active.
+// A drive that registered again while no peer can reach it would alternate between lost and active.
 func TestNodeBehindFirewallDoesNotRegisterAgain(t *testing.T) {
 	for _, fault := range []LinkFault{LosesTCP, "new"} {
 		synctest.Test(t, func(t *testing.T) {

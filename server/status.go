@@ -105,8 +105,9 @@ func (h *handlers) isUnready(problems []string, readsFailing bool, now time.Time
 	return readsFailing || !h.seenHealthy.Load() && now.Sub(h.since) < startupGracePeriod
 }
 
-// isReconnecting reports whether this node was recently cut off from most storage nodes, and may still
-// be waiting for the first successful poll of some. The metadata can respond sooner than that.
+// isReconnecting reports whether this node was recently cut off from most storage nodes and still
+// considers some of them unreachable. Metadata queries can succeed before the polls do, while shard
+// reads and writes still fail. It records the time of each check during the outage.
 func (h *handlers) isReconnecting(readsFailing bool, view *cluster.View, now time.Time) bool {
 	total, unreachable := 0, 0
 	for i := range view.Nodes {
