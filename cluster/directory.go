@@ -89,7 +89,8 @@ const (
 	maxPollsPerSecond = 50
 	// maxDrivesPerNode is the maximum number of drives accepted from one poll response.
 	maxDrivesPerNode = 1024
-	// maxQueuedEvents is the maximum number of failures, and of link reports, that await processing.
+	// maxQueuedEvents is the maximum number of failures, and of link reports, that await
+	// processing.
 	maxQueuedEvents = 256
 	// watchTimeout is the timeout for one read of the layout. A read that fails during an election
 	// is retried at the next interval.

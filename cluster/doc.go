@@ -12,9 +12,9 @@
 //
 // A link is the network between two nodes. Each poll and its response carry the broken links of the
 // sender, so every View has the links of the whole cluster. A path is the way in which this node
-// connects to another one: directly, with small packets, or through a relay. A failed poll, connection
-// or transfer starts a search for a path that works. All calls use the path, so the layers above see a
-// node that is either reachable or not.
+// connects to another one: directly, with small packets, or through a relay. A failed poll,
+// connection or transfer starts a search for a path that works. All calls use the path, so the
+// layers above see a node that is either reachable or not.
 //
 // # Invariants
 //

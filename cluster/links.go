@@ -61,8 +61,9 @@ type nodePair struct{ from, to id.Node }
 const (
 	// reportTTLPolls is how long a node counts as running after its last report.
 	reportTTLPolls = 3
-	// faultDelayPolls is how long a running node must be unreachable, or its beacons missing, before the
-	// link counts as broken. It exceeds reportTTLPolls, so that a node that stops is not reported.
+	// faultDelayPolls is how long a running node must be unreachable, or its beacons missing,
+	// before the link counts as broken. It exceeds reportTTLPolls, so that a node that stops is not
+	// reported.
 	faultDelayPolls = 4
 )
 
@@ -141,7 +142,8 @@ func (s *directoryState) ownLinks(v *View) *nodepb.Links {
 	return own
 }
 
-// linkViews combines the reports of all running nodes, and returns the broken links in a fixed order.
+// linkViews combines the reports of all running nodes, and returns the broken links in a fixed
+// order.
 func (s *directoryState) linkViews(own *nodepb.Links) []LinkView {
 	reports := map[id.Node]linkReport{s.d.cfg.Self.ID: {broken: own.Broken}}
 	for n := range s.reports {
@@ -179,8 +181,9 @@ func (s *directoryState) linkViews(own *nodepb.Links) []LinkView {
 	return addUDPFaults(links, reports)
 }
 
-// addUDPFaults completes the faults of connections with the missing beacons, and returns the result. If
-// all packets are lost in only one direction, connections fail in both, and only that one is returned.
+// addUDPFaults completes the faults of connections with the missing beacons, and returns the
+// result. If all packets are lost in only one direction, connections fail in both, and only that
+// one is returned.
 func addUDPFaults(links map[nodePair]LinkView, reports map[id.Node]linkReport) (all []LinkView) {
 	for to, report := range reports {
 		for _, l := range report.broken {
@@ -206,8 +209,8 @@ func addUDPFaults(links map[nodePair]LinkView, reports map[id.Node]linkReport) (
 	return all
 }
 
-// isShutOut returns the value of View.ShutOut. Once set, it is cleared only after a poll has arrived,
-// because a peer that restarts needs some time to report the link again.
+// isShutOut returns the value of View.ShutOut. Once set, it is cleared only after a poll has
+// arrived, because a peer that restarts needs some time to report the link again.
 func (s *directoryState) isShutOut(v *View) bool {
 	polls := s.d.incomingPolls.Load()
 	if v.noPeerReaches(s.d.cfg.Self.ID) {
@@ -231,8 +234,9 @@ func (v *View) noPeerReaches(self id.Node) bool {
 	return peers > 0
 }
 
-// missedNodes returns the number of storage nodes that this node cannot reach, but one of its reachable
-// peers can. It returns 0 at first, because the nodes notice a failure or a return at different times.
+// missedNodes returns the number of storage nodes that this node cannot reach, but one of its
+// reachable peers can. It returns 0 at first, because the nodes notice a failure or a return at
+// different times.
 func (s *directoryState) missedNodes(v *View) (missed int) {
 	for i := range v.Nodes {
 		n := &v.Nodes[i]

@@ -27,8 +27,8 @@ const (
 	// probeHeadStart is how long the current path is probed alone, so that a node that is only busy
 	// does not receive several handshakes.
 	probeHeadStart = 300 * time.Millisecond
-	// confirmTimeout is how much slower than another path a preferred path may be. It allows for one
-	// lost SYN, which is sent again after a second.
+	// confirmTimeout is how much slower than another path a preferred path may be. It allows for
+	// one lost SYN, which is sent again after a second.
 	confirmTimeout = 1500 * time.Millisecond
 	// minSearchInterval is the minimum time between searches for a path to one node.
 	minSearchInterval = time.Second
@@ -77,8 +77,8 @@ func (v *View) nodeAt(address string) (found *NodeView) {
 	return found
 }
 
-// IsPeerAddress reports whether another node of the cluster has the address. A node that was removed
-// counts only while it is running.
+// IsPeerAddress reports whether another node of the cluster has the address. A node that was
+// removed counts only while it is running.
 func (d *Directory) IsPeerAddress(address string) bool {
 	n := d.View().nodeAt(address)
 	return n != nil && (n.Alive || n.State != metapb.Node_GONE)
@@ -136,8 +136,8 @@ func (s *directoryState) candidatePaths(target id.Node) []rpc.Path {
 	return paths
 }
 
-// steadyRelay returns a relay if the direct link to target flaps. That is the case if several polls of
-// target have failed recently, but none on either link of the relay. Short outages end before
+// steadyRelay returns a relay if the direct link to target flaps. That is the case if several polls
+// of target have failed recently, but none on either link of the relay. Short outages end before
 // choosePath can confirm them.
 func (s *directoryState) steadyRelay(target id.Node, candidates []rpc.Path) (rpc.Path, bool) {
 	if p := s.nodes[target]; p == nil || !s.isRecent(p.lastMisses[1]) {
@@ -172,9 +172,9 @@ func (s *directoryState) hasSwitchedPath(address string, since time.Time) bool {
 	return s.paths[address] != nil && s.paths[address].switched.After(since)
 }
 
-// choosePath returns the current path if it works, and otherwise the first candidate that works. A path
-// counts as broken only if it fails after another one has succeeded. A node that is slow, or has just
-// started, therefore keeps its path.
+// choosePath returns the current path if it works, and otherwise the first candidate that works. A
+// path counts as broken only if it fails after another one has succeeded. A node that is slow, or
+// has just started, therefore keeps its path.
 func choosePath(ctx context.Context, current rpc.Path, candidates []rpc.Path, probe func(context.Context, rpc.Path) (rpc.Path, error)) (rpc.Path, error) {
 	others := slices.DeleteFunc(slices.Clone(candidates), func(p rpc.Path) bool { return p == current })
 	order, start := append([]rpc.Path{current}, others...), time.Now()
@@ -193,8 +193,8 @@ func choosePath(ctx context.Context, current rpc.Path, candidates []rpc.Path, pr
 	return fastest, ctx.Err()
 }
 
-// testDirectPaths probes the direct path to each address that uses another one. It also discards the
-// paths to addresses that no node has any more.
+// testDirectPaths probes the direct path to each address that uses another one. It also discards
+// the paths to addresses that no node has any more.
 func (s *directoryState) testDirectPaths(ctx context.Context) {
 	for address, p := range s.paths {
 		switch {
@@ -219,8 +219,8 @@ func (s *directoryState) handlePathResult(ctx context.Context, result pathResult
 	target := s.previous.view.nodeAt(result.address)
 	if result.isSearch {
 		p.searching = false
-		// A firewall can reject new connections and keep the old ones. The node must not lead groups
-		// that only some nodes can use.
+		// A firewall can reject new connections and keep the old ones. The node must not lead
+		// groups that only some nodes can use.
 		if result.err != nil && target != nil && target.Alive {
 			s.d.cfg.Paths.Redial(result.address)
 		}

@@ -26,8 +26,9 @@ type Placer struct {
 	avoid []id.Drive
 }
 
-// PlaceAvoiding chooses a scheme and drives for data as if the failed drives were offline. The other
-// drives of their nodes stay in use, so that the shards remain spread. It requires a Directory.
+// PlaceAvoiding chooses a scheme and drives for data as if the failed drives were offline. The
+// other drives of their nodes stay in use, so that the shards remain spread. It requires a
+// Directory.
 func (p Placer) PlaceAvoiding(data id.Data, length int64, failed []id.Drive) (scheme erasure.Scheme, chosen, spares []id.Drive) {
 	p.avoid = failed
 	scheme = p.SchemeFor(length)

@@ -35,10 +35,11 @@ type View struct {
 	Nodes     []NodeView
 	Drives    []DriveView // sorted by ID
 	Settings  *metapb.Settings
-	// Links lists the broken links, as reported by this node and by the nodes that it exchanges polls with.
+	// Links lists the broken links, as reported by this node and by the nodes that it exchanges
+	// polls with.
 	Links []LinkView
-	// ShutOut is set if this node reaches other nodes, but none of them can connect to it. Its drives are
-	// then not alive, as in the views of the other nodes.
+	// ShutOut is set if this node reaches other nodes, but none of them can connect to it. Its
+	// drives are then not alive, as in the views of the other nodes.
 	ShutOut bool
 	// MissedNodes is the number of storage nodes that only other nodes can reach.
 	MissedNodes int

@@ -73,7 +73,8 @@ type Config struct {
 	Scheme erasure.Scheme
 	// SchemeFor returns the scheme for new data of the given stored length in bytes.
 	SchemeFor func(length int64) erasure.Scheme
-	// PlaceAvoiding, if set, is like SchemeFor followed by Placer.Place, but does not use the failed drives.
+	// PlaceAvoiding, if set, is like SchemeFor followed by Placer.Place, but does not use the
+	// failed drives.
 	PlaceAvoiding func(data id.Data, length int64, failed []id.Drive) (scheme erasure.Scheme, chosen, spares []id.Drive)
 	// inlineLimit is the largest body, in stored bytes, that is kept inline. Zero means
 	// DefaultInlineLimit. If it is negative, only empty bodies are inlined.

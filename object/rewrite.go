@@ -57,8 +57,9 @@ func (dw *dataWriter) rewriteShards(ctx context.Context, w *partWriter, partial 
 	}
 }
 
-// newRewriteSpec is like newPutSpec, but avoids the failed drives if enough others remain. The placer
-// needs seconds to learn of a failure, and does not learn of one that affects only this transfer.
+// newRewriteSpec is like newPutSpec, but avoids the failed drives if enough others remain. The
+// placer needs seconds to learn of a failure, and does not learn of one that affects only this
+// transfer.
 func (dw *dataWriter) newRewriteSpec(data id.Data, length int64, failed []id.Drive) fanout.PutSpec {
 	if dw.cfg.PlaceAvoiding != nil {
 		spec := fanout.PutSpec{Data: data, Length: length}

@@ -13,8 +13,8 @@ import (
 	"holdfast/internal/testsupport/slowtest"
 )
 
-// Two of an object's three drives are missing while the third is drained. Only one of them returns, so
-// the object can be read only with the shard that has moved.
+// Two of an object's three drives are missing while the third is drained. Only one of them returns,
+// so the object can be read only with the shard that has moved.
 func TestDrainKeepsShardsOfUnreadableObject(t *testing.T) {
 	slowtest.Integration(t)
 	t.Parallel()

@@ -28,8 +28,8 @@ type opsHandler struct {
 	// checkReadiness returns two lists: the reasons why this server is not ready, and the problems
 	// that affect the whole cluster.
 	checkReadiness func(r *http.Request) (reasons, degraded []string)
-	// checkQuorum returns the reasons why the cluster cannot serve reads or writes, now or during the
-	// maintenance of this node. running is false until the engine has started.
+	// checkQuorum returns the reasons why the cluster cannot serve reads or writes, now or during
+	// the maintenance of this node. running is false until the engine has started.
 	checkQuorum func(ctx context.Context, writes, maintenance bool) (reasons []string, running bool)
 	// stopping is set when the server starts to shut down.
 	stopping atomic.Bool

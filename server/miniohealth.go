@@ -6,8 +6,8 @@ import (
 	"strings"
 )
 
-// minioProbes returns the handlers of MinIO's health checks, by path. The mc client and MinIO's Helm
-// charts use these paths.
+// minioProbes returns the handlers of MinIO's health checks, by path. The mc client and MinIO's
+// Helm charts use these paths.
 func (o *opsHandler) minioProbes() map[string]http.HandlerFunc {
 	return map[string]http.HandlerFunc{
 		"/minio/health/live":         serveLive,
@@ -17,8 +17,9 @@ func (o *opsHandler) minioProbes() map[string]http.HandlerFunc {
 	}
 }
 
-// findMinIOProbe returns the handler for r if it is one of MinIO's health checks, and nil otherwise. A
-// signed request is never a health check, because it refers to an object in a bucket named "minio".
+// findMinIOProbe returns the handler for r if it is one of MinIO's health checks, and nil
+// otherwise. A signed request is never a health check, because it refers to an object in a bucket
+// named "minio".
 func (o *opsHandler) findMinIOProbe(r *http.Request) http.HandlerFunc {
 	if !strings.HasPrefix(r.URL.Path, "/minio/health/") || r.Method != http.MethodGet && r.Method != http.MethodHead || isSigned(r) {
 		return nil

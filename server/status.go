@@ -24,8 +24,8 @@ const (
 	// readyTimeout is how long /-/ready waits for the groups. Most health probes time out after one
 	// second.
 	readyTimeout = 800 * time.Millisecond
-	// readyRetryTimeout is how much longer it waits if most groups are silent although most drives are
-	// reachable. An election or a burst of load would otherwise take all nodes out of service.
+	// readyRetryTimeout is how much longer it waits if most groups are silent although most drives
+	// are reachable. An election or a burst of load would otherwise take all nodes out of service.
 	readyRetryTimeout = 1700 * time.Millisecond
 	// reconnectPeriod exceeds the time between polls of an unreachable node.
 	reconnectPeriod = 13 * time.Second

@@ -213,8 +213,8 @@ func (d *delegate) NotifyMsg(b []byte) {
 	}
 }
 
-// SendBeacons sends one UDP packet to every member that has not left. A beacon needs no response and
-// is never forwarded, so unlike a probe it tests one direction of one link.
+// SendBeacons sends one UDP packet to every member that has not left. A beacon needs no response
+// and is never forwarded, so unlike a probe it tests one direction of one link.
 func (g *Gossip) SendBeacons() {
 	var to []memberlist.Address
 	g.mu.Lock()

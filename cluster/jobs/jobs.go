@@ -53,8 +53,8 @@ type Job struct {
 	// minute are aligned to the clock; see package wait. After errors, the pause doubles up to a
 	// minute or 60 intervals, whichever is less.
 	Interval time.Duration
-	// NoBackoff keeps the pause at Interval after errors. It is for a job whose failed step may still
-	// do urgent work, or must resume as soon as the cause is gone.
+	// NoBackoff keeps the pause at Interval after errors. It is for a job whose failed step may
+	// still do urgent work, or must resume as soon as the cause is gone.
 	NoBackoff bool
 	// Concurrency is the maximum number of steps that run concurrently. Zero means no limit.
 	Concurrency int64
@@ -173,7 +173,8 @@ func (r *Runner) followLeadership(ctx context.Context, j *job) {
 				led = append(led, g)
 			}
 		}
-		// Unlike the subjects of a step, leadership does not depend on the changes of an ended task.
+		// Unlike the subjects of a step, leadership does not depend on the changes of an ended
+		// task.
 		maps.DeleteFunc(root.children, func(_ any, t *task) bool { return t.ended.Load() })
 		supervise(ctx, root, led, start)
 		if j.Scope == Node { // there is no leadership to poll

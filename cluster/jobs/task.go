@@ -69,8 +69,8 @@ func supervise[S comparable](ctx context.Context, parent *task, subjects []S, st
 }
 
 // RunSubtask runs a subtask in the calling goroutine, until a step returns ErrDone or ctx is done.
-// ctx must be derived from the context of a step, but that step may have returned. RunSubtask is for
-// work that starts on demand and cannot wait for the next call of Supervise.
+// ctx must be derived from the context of a step, but that step may have returned. RunSubtask is
+// for work that starts on demand and cannot wait for the next call of Supervise.
 func RunSubtask(ctx context.Context, spec Task) {
 	ctx, child := ctx.Value(taskKey{}).(*task).newChild(ctx)
 	child.run(ctx, spec)

@@ -40,9 +40,9 @@ const (
 	stopCheckTimeout     = 2 * nodeTimeout
 )
 
-// AvailabilityAfterStop returns the availability that the stored data and the metadata would have if
-// this node stopped. It queries all nodes after it is called, and counts those that do not respond
-// as stopped too. Concurrent calls share the queries.
+// AvailabilityAfterStop returns the availability that the stored data and the metadata would have
+// if this node stopped. It queries all nodes after it is called, and counts those that do not
+// respond as stopped too. Concurrent calls share the queries.
 func (o *Operator) AvailabilityAfterStop(ctx context.Context) Availability {
 	called, c := time.Now(), &o.stopCheck
 	c.mu.Lock()

@@ -27,8 +27,8 @@ func (cs *clusterState) brokenLinks() (links []BrokenLink) {
 	return links
 }
 
-// maxLinkProblems is the maximum number of links that get their own problem. One firewall rule can break
-// all links of a cluster.
+// maxLinkProblems is the maximum number of links that get their own problem. One firewall rule can
+// break all links of a cluster.
 const maxLinkProblems = 20
 
 // addLinkProblems adds a problem for each broken link. The two directions share one problem if they

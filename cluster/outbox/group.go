@@ -33,7 +33,8 @@ type group struct {
 	targetUpdates map[string]*targetUpdate // stored with the next acknowledgment
 }
 
-// step schedules the stored events if that has not succeeded yet, and acknowledges delivered events.
+// step schedules the stored events if that has not succeeded yet, and acknowledges delivered
+// events.
 func (g *group) step(ctx context.Context) error {
 	if !g.loaded {
 		if err := g.loadOutboxes(ctx); err != nil {

@@ -12,8 +12,8 @@ import (
 // SendInKeyOrder calls the send function for each event index from 0 to n-1. Events with the same
 // key are sent in order, and events with different keys may be sent concurrently. If an event
 // fails, SendInKeyOrder returns the lowest failed index and the error for that index. Otherwise it
-// returns n. Each sent event counts as progress of the job in ctx, because a page can take hours on a
-// slow link.
+// returns n. Each sent event counts as progress of the job in ctx, because a page can take hours on
+// a slow link.
 func SendInKeyOrder(ctx context.Context, n, concurrency int, key func(int) string, send func(int) error) (int, error) {
 	var starts []int // index of each key's first event
 	byKey := map[string][]int{}

@@ -57,8 +57,9 @@ func (g *group) dequeue(w *targetWorker) *outboxState {
 	return b
 }
 
-// deliverNext is the step of a worker. It delivers one page from the next outbox, and ends the worker
-// if no outbox is waiting. It returns the errors of the metadata group, but not of the target.
+// deliverNext is the step of a worker. It delivers one page from the next outbox, and ends the
+// worker if no outbox is waiting. It returns the errors of the metadata group, but not of the
+// target.
 func (g *group) deliverNext(ctx context.Context, w *targetWorker) error {
 	b := g.dequeue(w)
 	if b == nil {

@@ -60,9 +60,9 @@ func (w *world) countDrives(drives []id.Drive, match func(*Drive) bool) (n int) 
 	return n
 }
 
-// mustMove reports whether shard i is readable on a draining drive, and another drive has to take it.
-// A drain leaves the drives that rebuilds need. It may also wait for a rebuild or for more online
-// drives, but only if a move would lower the tolerance of the data.
+// mustMove reports whether shard i is readable on a draining drive, and another drive has to take
+// it. A drain leaves the drives that rebuilds need. It may also wait for a rebuild or for more
+// online drives, but only if a move would lower the tolerance of the data.
 func (w *world) mustMove(ref fanout.Ref, i int) bool {
 	if source := w.drive(ref.Drives[i]); source.State != Leaving || !source.Online {
 		return false
@@ -98,7 +98,8 @@ func TestDrainEndsIfItsShardsAreReadableAndFit(t *testing.T) {
 				if w.mustMove(ref, i) {
 					t.Fatalf("shard %d of %+v stays on its draining drive: %+v\n%+v", i, ref, w.cluster().Next(ref), w)
 				}
-				// The drives that are missing can return, so their shards and all others must be kept.
+				// The drives that are missing can return, so their shards and all others must be
+				// kept.
 				if old := before.Drives; w.countDrives(old, isOnline) < before.Layout.K && d != old[i] && !(w.drive(old[i]).Online && w.drive(d).Online) {
 					t.Fatalf("shard %d of unreadable data was dropped: %+v became %+v\n%+v", i, before, ref, w)
 				}

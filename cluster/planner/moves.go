@@ -126,12 +126,12 @@ func (p *plan) bestMove(from func(*Drive) bool, to func(source, d *Drive) bool, 
 func anyDrive(_, _ *Drive) bool { return true }
 func isOnline(d *Drive) bool    { return d.Online }
 
-// drain moves a shard off a draining drive, to a drive that none of the rebuilds needs. A copy needs no
-// other shard, so the data does not have to be readable.
+// drain moves a shard off a draining drive, to a drive that none of the rebuilds needs. A copy
+// needs no other shard, so the data does not have to be readable.
 //
-// If the drive is offline, the move has to rebuild the shard from more than k others. Such a move needs
-// canRebuild, and comes last, so that its failure delays no copy. All other moves wait for their source,
-// because copying is cheaper.
+// If the drive is offline, the move has to rebuild the shard from more than k others. Such a move
+// needs canRebuild, and comes last, so that its failure delays no copy. All other moves wait for
+// their source, because copying is cheaper.
 func (p *plan) drain(rebuilds []Assignment, canRebuild bool) (Step, bool) {
 	const unlimited = 1 << 30
 	to := func(_, d *Drive) bool {

@@ -55,8 +55,8 @@ type Step struct {
 	Drain []Assignment
 }
 
-// SkipRebuild returns the move that s postpones, or s if there is none. It is meant for a rebuild that
-// makes no progress, for example because shards are corrupt, which the planner cannot see.
+// SkipRebuild returns the move that s postpones, or s if there is none. It is meant for a rebuild
+// that makes no progress, for example because shards are corrupt, which the planner cannot see.
 func (s Step) SkipRebuild() Step {
 	if s.Drain != nil {
 		s.Action, s.Moves, s.Drain = Move, s.Drain, nil

@@ -165,8 +165,8 @@ func (w *world) apply(t rapid.TB, ref fanout.Ref, step Step) fanout.Ref {
 	return after
 }
 
-// succeeds reports whether a step can be carried out. A move from an offline drive is a rebuild that
-// needs an extra shard for verification.
+// succeeds reports whether a step can be carried out. A move from an offline drive is a rebuild
+// that needs an extra shard for verification.
 func (w *world) succeeds(ref fanout.Ref, step Step) bool {
 	if step.Action == Move {
 		return w.drive(ref.Drives[step.Moves[0].Index]).Online || !w.rebuildsFail && w.countDrives(ref.Drives, isOnline) > ref.Layout.K

@@ -23,8 +23,8 @@ type survey struct {
 	stale    bool          // the survey is partial, or the cluster changed during it
 	finished time.Time
 	took     time.Duration
-	// repairStalled is set if an earlier survey has queued the rebuilds, and repair is not busy with
-	// them. Those that remain may never succeed, so drains no longer wait for them.
+	// repairStalled is set if an earlier survey has queued the rebuilds, and repair is not busy
+	// with them. Those that remain may never succeed, so drains no longer wait for them.
 	repairStalled bool
 
 	steps, urgent int64 // data IDs that can be moved or re-encoded, and those of them that are urgent

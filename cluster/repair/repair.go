@@ -225,8 +225,8 @@ type Repairer struct {
 	// leaders time to see the repairs that this node has queued.
 	idleFrom      time.Time
 	checkedGroups []uint32 // groups checked in the last iteration
-	// failedAttempts counts the attempts that have failed with an unexpected error since data was last
-	// repaired. lastFailure is the most recent of these errors.
+	// failedAttempts counts the attempts that have failed with an unexpected error since data was
+	// last repaired. lastFailure is the most recent of these errors.
 	failedAttempts int
 	lastFailure    error
 	roundErr       error // see roundErrorRetention
@@ -263,8 +263,8 @@ func New(cfg Config) (*Repairer, error) {
 	return r, nil
 }
 
-// Run runs the repair, the scrub, the sweep and the reaper as jobs of runner. It returns when ctx is
-// done and all outstanding drive operations have returned.
+// Run runs the repair, the scrub, the sweep and the reaper as jobs of runner. It returns when ctx
+// is done and all outstanding drive operations have returned.
 func (r *Repairer) Run(ctx context.Context, runner *jobs.Runner) {
 	ctx = node.Background(ctx)
 	var wg sync.WaitGroup
@@ -278,10 +278,10 @@ func (r *Repairer) Run(ctx context.Context, runner *jobs.Runner) {
 	r.hung.Wait()
 }
 
-// job returns the repair job. Its task is the worker, which merges the queues of all groups that this
-// node leads. The monitor and the rollback check are subtasks, so that a long round does not delay
-// them. There is no backoff, because an error in one group must not delay the repairs of the others,
-// and the monitor counts downtime only while it polls.
+// job returns the repair job. Its task is the worker, which merges the queues of all groups that
+// this node leads. The monitor and the rollback check are subtasks, so that a long round does not
+// delay them. There is no backoff, because an error in one group must not delay the repairs of the
+// others, and the monitor counts downtime only while it polls.
 func (r *Repairer) job() jobs.Job {
 	subtasks := []*jobs.Task{{Step: r.monitor, Delay: pollInterval}, {Step: r.newRollbackCheck()}}
 	step := func(ctx context.Context) error {

@@ -18,8 +18,8 @@ import (
 	"holdfast/proto/metapb"
 )
 
-// startRepairJob runs the repair job. The returned function advances the clock, and checks the state
-// of the job.
+// startRepairJob runs the repair job. The returned function advances the clock, and checks the
+// state of the job.
 func (e *testEnv) startRepairJob() (after func(d time.Duration, want jobs.State, wantError string)) {
 	e.repair.cfg.Now = time.Now
 	runner := e.repair.newRunner()

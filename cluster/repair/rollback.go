@@ -21,9 +21,9 @@ import (
 // the shards that exist.
 
 const (
-	// rollbackPollInterval is how often a node checks the recoveries that other nodes have stored. It
-	// checks its own replicas every pollInterval. While a recovery is pending, more are likely to
-	// follow, so the shorter interval applies to both.
+	// rollbackPollInterval is how often a node checks the recoveries that other nodes have stored.
+	// It checks its own replicas every pollInterval. While a recovery is pending, more are likely
+	// to follow, so the shorter interval applies to both.
 	rollbackPollInterval = time.Minute
 	// maxLostGenerations is the number of generations after the last reserved one that are searched.
 	// Each attempt to re-encode the data uses one. maxSearchedGenerations limits the whole search.
@@ -32,8 +32,8 @@ const (
 	maxReservationsPerCommand = 1000
 )
 
-// newRollbackCheck returns a step that stores and reads the cluster's recoveries, and starts a scrub
-// if they have changed.
+// newRollbackCheck returns a step that stores and reads the cluster's recoveries, and starts a
+// scrub if they have changed.
 func (r *Repairer) newRollbackCheck() func(context.Context) error {
 	var handled string
 	var nextPoll time.Time

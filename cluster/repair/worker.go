@@ -22,8 +22,8 @@ import (
 const pageSize = shardmove.PageSize
 
 // runIteration runs one iteration of the worker. It first queues the data that was reported as
-// damaged, and then processes the repair queues for one round. It continues after errors, and returns
-// the first.
+// damaged, and then processes the repair queues for one round. It continues after errors, and
+// returns the first.
 func (r *Repairer) runIteration(ctx context.Context) error {
 	var reportErr error
 	for g := uint32(1); g <= r.cfg.Metadata.Groups(); g++ {

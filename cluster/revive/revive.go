@@ -391,12 +391,12 @@ func (r *Reviver) Revive(ctx context.Context, code string) (*LossReport, error) 
 	return r.startRestore(ctx, current)
 }
 
-// maxConfirmQueries is the number of reports that must contradict a code before it is rejected. It is not a
-// duration, because a single report can take as long as a drive's search.
+// maxConfirmQueries is the number of reports that must contradict a code before it is rejected. It
+// is not a duration, because a single report can take as long as a drive's search.
 const maxConfirmQueries = 10
 
-// findConfirmedLosses is like FindLosses, but repeats the query while the report does not match code,
-// because a busy node or drive can miss several queries.
+// findConfirmedLosses is like FindLosses, but repeats the query while the report does not match
+// code, because a busy node or drive can miss several queries.
 func (r *Reviver) findConfirmedLosses(ctx context.Context, code string) (*LossReport, error) {
 	for queries := 1; ; queries++ {
 		l, err := r.FindLosses(ctx)

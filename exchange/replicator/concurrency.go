@@ -104,8 +104,8 @@ func (l *transferLimiter) run(ctx context.Context, event *metapb.Event, transfer
 // waitReportInterval is how often a waiting transfer reports progress.
 const waitReportInterval = 10 * time.Minute
 
-// reportWaiting reports progress to the job until stop is called. On a slow link, the transfers of one
-// group can wait for hours behind those of the others, which is not a stall.
+// reportWaiting reports progress to the job until stop is called. On a slow link, the transfers of
+// one group can wait for hours behind those of the others, which is not a stall.
 func reportWaiting(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	first := time.AfterFunc(waitReportInterval, func() {

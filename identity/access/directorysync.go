@@ -160,7 +160,8 @@ func (s *Store) refreshDirectoryIfDue(ctx context.Context) (err error) {
 	return err
 }
 
-// refreshDirectory updates the records of the users and groups. previous is the end of the last refresh.
+// refreshDirectory updates the records of the users and groups. previous is the end of the last
+// refresh.
 func (s *Store) refreshDirectory(ctx context.Context, users, groups []*Entity, previous time.Time, empty bool) error {
 	failure := errors.New("all LDAP users have lost their access until the directory returns them again")
 	if !empty {

@@ -128,9 +128,9 @@ func receiveGreeting(ch *Channel) (roster.Greeting, error) {
 // peerRelayKey is the context key for the relay of the handshake that is being checked.
 type peerRelayKey struct{}
 
-// Identify returns the greeting of the process at address, without changing either roster. During the
-// check of a relayed handshake it also tries that relay, because the link is probably broken in both
-// directions. A probe that timed out would delay the handshake, and could admit a clone.
+// Identify returns the greeting of the process at address, without changing either roster. During
+// the check of a relayed handshake it also tries that relay, because the link is probably broken in
+// both directions. A probe that timed out would delay the handshake, and could admit a clone.
 func (p *Pool) Identify(ctx context.Context, address string) (roster.Greeting, error) {
 	path := p.path(address)
 	relay, _ := ctx.Value(peerRelayKey{}).(string)

@@ -69,7 +69,8 @@ func TestCloneIsReportedAfterExchangeOfVerdicts(t *testing.T) {
 	t.Error("the clone is not reported")
 }
 
-// The target cannot reach the original directly, and a clone is admitted if the original does not respond.
+// The target cannot reach the original directly, and a clone is admitted if the original does not
+// respond.
 func TestRelayedCloneIsCheckedThroughRelay(t *testing.T) {
 	start, always := rosterNodes(t, func() bool { return false }), func(string) bool { return true }
 	noProbe := func(context.Context, string) (roster.Greeting, error) { return roster.Greeting{}, net.ErrClosed }

@@ -82,8 +82,8 @@ func (p *Pool) route(address string) route {
 
 func (p *Pool) path(address string) Path { return p.route(address).Path }
 
-// WithPath returns a separate Pool that uses path for address, so that the path can be tested without
-// affecting other calls. The caller must close it.
+// WithPath returns a separate Pool that uses path for address, so that the path can be tested
+// without affecting other calls. The caller must close it.
 func (p *Pool) WithPath(address string, path Path) *Pool {
 	test := NewPool(p.identity, p.dialSocket)
 	test.routes.Store(p.routes.Load())

@@ -9,9 +9,10 @@ import (
 	"holdfast/internal/kind"
 )
 
-// A tunnel starts as a channel to the relay. The client sends the address of the target, and the relay
-// responds with an empty frame once it has connected. From then on, the relay copies the bytes of the
-// two sockets. The client and the target perform their own handshake, so the relay cannot read them.
+// A tunnel starts as a channel to the relay. The client sends the address of the target, and the
+// relay responds with an empty frame once it has connected. From then on, the relay copies the
+// bytes of the two sockets. The client and the target perform their own handshake, so the relay
+// cannot read them.
 const methodRelay = "holdfast.Relay/Connect"
 
 // tunnel is a connection through a relay.
@@ -91,8 +92,8 @@ func (p *Pool) connectTarget(ctx context.Context, c *Channel, isMember func(stri
 	return target, err
 }
 
-// splice copies in both directions. When one direction ends, the other gets drainTimeout to end too.
-// The caller must close both connections.
+// splice copies in both directions. When one direction ends, the other gets drainTimeout to end
+// too. The caller must close both connections.
 func splice(a, b net.Conn) {
 	ended := make(chan struct{}, 2)
 	forward := func(to, from net.Conn) {

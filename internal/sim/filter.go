@@ -8,9 +8,11 @@ type Filter uint8
 
 // Rules of a Filter.
 const (
-	// DropAll drops every packet. TCP then stalls in both directions, because it needs acknowledgments.
+	// DropAll drops every packet. TCP then stalls in both directions, because it needs
+	// acknowledgments.
 	DropAll Filter = 1 << iota
-	// DropConnections stalls the TCP connections that the sender has opened or opens, like a firewall.
+	// DropConnections stalls the TCP connections that the sender has opened or opens, like a
+	// firewall.
 	DropConnections
 	// DropLargePackets drops packets with more than maxSmallPayload bytes, like a wrong MTU.
 	DropLargePackets
@@ -63,8 +65,8 @@ func (n *Network) dropsAtRandom(route link) bool {
 }
 
 // retransmissionDelay returns the time that random loss adds to a write of size bytes. The loss of
-// the last packet costs a timeout. The loss of an earlier packet costs only a round trip, unless its
-// retransmission is also lost.
+// the last packet costs a timeout. The loss of an earlier packet costs only a round trip, unless
+// its retransmission is also lost.
 func (n *Network) retransmissionDelay(route link, size, segmentSize int) time.Duration {
 	if !n.drops(route, DropRandom) {
 		return 0
@@ -78,8 +80,8 @@ func (n *Network) retransmissionDelay(route link, size, segmentSize int) time.Du
 	return delay
 }
 
-// timeoutDelay returns the time until a packet passes random loss, if the timeout doubles after each
-// attempt.
+// timeoutDelay returns the time until a packet passes random loss, if the timeout doubles after
+// each attempt.
 func (n *Network) timeoutDelay(route link, timeout time.Duration) (delay time.Duration) {
 	for ; n.dropsAtRandom(route); timeout *= 2 {
 		delay += timeout

@@ -20,8 +20,8 @@ import (
 
 var allLinks = flag.Bool("all-links", false, "run every case of TestReadyNodesServeWithBrokenLinks; default: those in defaultLinkCases")
 
-// defaultLinkCases lists the cases that run without -all-links: one for each way of handling a fault,
-// and a drain.
+// defaultLinkCases lists the cases that run without -all-links: one for each way of handling a
+// fault, and a drain.
 var defaultLinkCases = [...]string{"3/one-way", "3/firewall", "4/mtu", "3/flapping/drain"}
 
 // TestReadyNodesServeWithBrokenLinks runs a links.Trial for each fault, on three and on four nodes.
@@ -151,8 +151,8 @@ func (f filteredNetwork) set(rules []links.Rule, enabled bool) {
 // nodeClient implements links.Node for a node that keeps running.
 type nodeClient struct {
 	*node
-	// checking serializes the readiness checks. The server would do that with a mutex, and waiting for
-	// a mutex stops the simulated clock.
+	// checking serializes the readiness checks. The server would do that with a mutex, and waiting
+	// for a mutex stops the simulated clock.
 	checking chan struct{}
 }
 

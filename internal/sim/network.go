@@ -48,8 +48,8 @@ func NewNetwork(r *rand.Rand) *Network {
 }
 
 // SetLinkCut cuts or restores the link from one host to another. Data in flight is delivered once
-// the link is restored, as if TCP had retransmitted it. Unlike with DropAll, established connections
-// still deliver data in the opposite direction.
+// the link is restored, as if TCP had retransmitted it. Unlike with DropAll, established
+// connections still deliver data in the opposite direction.
 func (n *Network) SetLinkCut(from, to string, cut bool) {
 	n.updateLinks(func() { n.cut[link{from, to}] = cut })
 }

@@ -6,9 +6,9 @@ import (
 	"time"
 )
 
-// FirstSuccess calls try concurrently for each option, and returns the result of the first call that
-// succeeds. It then cancels the other calls, but does not wait for them. The first option starts
-// headStart before the others, unless it fails sooner. options must not be empty.
+// FirstSuccess calls try concurrently for each option, and returns the result of the first call
+// that succeeds. It then cancels the other calls, but does not wait for them. The first option
+// starts headStart before the others, unless it fails sooner. options must not be empty.
 func FirstSuccess[O, R any](ctx context.Context, options []O, headStart time.Duration, try func(context.Context, O) (R, error)) (R, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -132,7 +132,8 @@ func (l *loop) leaderPenalty(r *replica, raftID uint64) uint64 {
 		return l.declined[drive]
 	case l.isDraining(drive), l.isFallback(drive), l.slow[drive]:
 		return 1
-	// A member that only sends messages counts as active, but a transfer to it would block the group.
+	// A member that only sends messages counts as active, but a transfer to it would block the
+	// group.
 	case l.cfg.IsOffline != nil && l.cfg.IsOffline(drive):
 		return 1
 	}

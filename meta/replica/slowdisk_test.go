@@ -135,7 +135,8 @@ func TestLeaderStaysWhenAllDisksAreSlow(t *testing.T) {
 				d.Disk.SyncTime = func() time.Duration { return 150*time.Millisecond + s.randDuration(50*time.Millisecond) }
 			}
 		})
-		// Slow syncs let the first campaigns overlap, so the first leader may last less than a second.
+		// Slow syncs let the first campaigns overlap, so the first leader may last less than a
+		// second.
 		time.Sleep(2 * time.Minute) // wait until the preferred voter leads
 		at := s.waitForLeader(1)
 		for range 200 {

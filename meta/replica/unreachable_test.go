@@ -9,7 +9,8 @@ import (
 	"holdfast/internal/id"
 )
 
-// The preferred leader is behind a firewall. It campaigns, and its log is as new as that of an idle group.
+// The preferred leader is behind a firewall. It campaigns, and its log is as new as that of an idle
+// group.
 func TestLeadershipIsNotOfferedToUnreachableMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var deaf atomic.Int32

@@ -247,8 +247,8 @@ type Report struct {
 	Links  *nodepb.Links // nil if its version does not report them
 }
 
-// pollPadding is the number of bytes that are added to a poll and its response. It exceeds the largest
-// common MTU, 9,216, so that a poll fails on a link that drops large packets.
+// pollPadding is the number of bytes that are added to a poll and its response. It exceeds the
+// largest common MTU, 9,216, so that a poll fails on a link that drops large packets.
 const pollPadding = 9500
 
 // FetchReport sends this node's links to another node, and returns the report of that node.

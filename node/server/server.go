@@ -35,8 +35,8 @@ type Config struct {
 	// MaxCalls is the maximum number of concurrent peer calls per drive. Client calls and
 	// background calls are counted separately. Further calls wait. The default is 256.
 	MaxCalls int
-	// ExchangeLinks, if not nil, receives the links in each poll, which can be nil, and returns this
-	// node's links. It must not block.
+	// ExchangeLinks, if not nil, receives the links in each poll, which can be nil, and returns
+	// this node's links. It must not block.
 	ExchangeLinks func(*nodepb.Links) *nodepb.Links
 	// Now returns the time that is reported to peers. The default is time.Now.
 	Now func() time.Time

@@ -51,7 +51,8 @@ func (c *statusFetcher) fetch(ctx context.Context, d node.Drive) (s node.Status,
 	return c.last, ok
 }
 
-// driveStatuses returns the status of every local drive, the node's current time and its broken links.
+// driveStatuses returns the status of every local drive, the node's current time and its broken
+// links.
 func (s *Server) driveStatuses(ctx context.Context, req *nodepb.Poll) (*nodepb.Statuses, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()

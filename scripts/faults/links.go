@@ -29,8 +29,8 @@ import (
 const (
 	// linksBucket holds the objects of the trials.
 	linksBucket = "links"
-	// minLinksWriteRate is the minimum number of writes per second in the ledger. Its writers are slow,
-	// so that the trial's requests do not compete with them.
+	// minLinksWriteRate is the minimum number of writes per second in the ledger. Its writers are
+	// slow, so that the trial's requests do not compete with them.
 	minLinksWriteRate = 0.2
 )
 

@@ -39,8 +39,8 @@ func (f *Fault) checkNamed(s *Status) error {
 	return nil
 }
 
-// checkUnaffected returns an error if the status reports a link that works, or has marked a drive as
-// lost that the other nodes can reach.
+// checkUnaffected returns an error if the status reports a link that works, or has marked a drive
+// as lost that the other nodes can reach.
 func (f *Fault) checkUnaffected(s *Status) error {
 	for _, l := range s.Links {
 		if !slices.ContainsFunc(f.Rules, func(r Rule) bool { return r.joins(l) }) {

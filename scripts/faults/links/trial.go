@@ -24,8 +24,8 @@ const (
 	roundInterval = time.Second
 	// statusInterval is the time between two polls of the status on all nodes.
 	statusInterval = 5 * time.Second
-	// settleTimeout is how long a drain may take, and how long the cluster may take to return to the
-	// repaired links.
+	// settleTimeout is how long a drain may take, and how long the cluster may take to return to
+	// the repaired links.
 	settleTimeout = 3 * time.Minute
 	// objectCount is the number of objects that the requests overwrite and read. Overwriting keeps
 	// most of them out of the read cache.
@@ -58,8 +58,8 @@ type Trial struct {
 	// Missed handles a violation that a slow machine can cause whatever the deadline, because the
 	// nodes have fixed timeouts. It returns nil to tolerate it, like limit.Missed.
 	Missed func(format string, args ...any) error
-	// StartDrain, if set, starts to drain the node named Leaving just before the fault. Unless a node
-	// is isolated, the fault lasts until the drain has finished.
+	// StartDrain, if set, starts to drain the node named Leaving just before the fault. Unless a
+	// node is isolated, the fault lasts until the drain has finished.
 	StartDrain func(context.Context) error
 	Leaving    string
 
@@ -248,7 +248,8 @@ func (t *Trial) pollStatus(ctx context.Context) []*Status {
 	return all
 }
 
-// watchFault checks the status on the ready nodes, and returns when the fault has lasted long enough.
+// watchFault checks the status on the ready nodes, and returns when the fault has lasted long
+// enough.
 func (t *Trial) watchFault(ctx context.Context) {
 	f := &t.Fault
 	unnamed, named := make([]error, len(t.Nodes)), make([]bool, len(t.Nodes))
