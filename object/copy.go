@@ -24,7 +24,10 @@ func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
 }
 
 func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version) (PutResult, error) {
-	src, err := e.openCopySource(ctx, r.Source)
+	src, err := e.openCopySource(ctx, r.Source, needBytes)
+	if err == nil && r.needsLocalSource(src) {
+		src, err = e.openCopySource(ctx, r.Source, needLocalData)
+	}
 	if err != nil {
 		return PutResult{}, err
 	}
@@ -65,8 +68,8 @@ func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version)
 
 // openCopySource looks up the source of a copy and checks its permissions and conditions. The
 // caller must zero the returned key.
-func (e *Engine) openCopySource(ctx context.Context, s CopySource) (resolvedVersion, error) {
-	src, err := e.findVersion(ctx, s.Bucket, s.Key, s.VersionID, s.Customer, &metapb.GetVersion{}, false)
+func (e *Engine) openCopySource(ctx context.Context, s CopySource, access sourceAccess) (resolvedVersion, error) {
+	src, err := e.findVersion(ctx, s.Bucket, s.Key, s.VersionID, s.Customer, &metapb.GetVersion{}, access)
 	if kind.Is(err, kind.MethodNotAllowed) && src.DeleteMarker {
 		err = kind.New(kind.InvalidRequest, "The source of a copy request may not specifically refer to a delete marker by version id.")
 	}
@@ -95,6 +98,13 @@ func (r CopyRequest) encryption() encryptionSpec { return encryptionSpec{r.Custo
 // it.
 func (r CopyRequest) canShareData(t target, src resolvedVersion) bool {
 	return src.remote == nil && src.isVersionOf(t) && r.encryption().usesSameMethod(src.manifest.Envelope) && (r.ChecksumAlgorithm == metapb.Checksum_NONE || r.ChecksumAlgorithm == src.checksumAlgorithm())
+}
+
+// needsLocalSource reports whether to import the data of src first, so that the copy can share it.
+// A copy of an object onto itself then keeps its ETag and parts, and has no size limit.
+func (r CopyRequest) needsLocalSource(src resolvedVersion) bool {
+	return src.remote != nil && len(src.remote.Parts) > 0 && r.Bucket == src.Bucket && r.Key == src.Key &&
+		src.Sealed == (r.Customer != nil) && src.SSE.Method == r.SSE.Method
 }
 
 func (v resolvedVersion) isVersionOf(t target) bool {

@@ -48,7 +48,11 @@ func (e *Engine) Get(ctx context.Context, r GetRequest) (*Reader, error) {
 // openReader looks up a version and selects the requested bytes. It calls the KMS only if
 // needPlaintext is set.
 func (e *Engine) openReader(ctx context.Context, r GetRequest, query *metapb.GetVersion, needPlaintext bool) (*Reader, error) {
-	f, err := e.findVersion(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, query, r.PartNumber > 0 || r.WithParts)
+	access := needBytes
+	if r.PartNumber > 0 || r.WithParts {
+		access = needParts
+	}
+	f, err := e.findVersion(ctx, r.Bucket, r.Key, r.VersionID, r.Customer, query, access)
 	if err != nil && f.DeleteMarker {
 		return &Reader{Info: f.Info}, err
 	}
@@ -183,10 +187,7 @@ func (r *Range) resolve(size int64) (first, length int64, err error) {
 // information unless customerKey is correct. If the object uses a server-managed key, its object
 // key stays wrapped until loadManagedKey is called. For a delete marker, findVersion returns the
 // Info along with the error.
-//
-// Callers that need the version's parts must set requireLocal. If the object is still being
-// imported, findVersion then copies it to this cluster first.
-func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey, query *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey, query *metapb.GetVersion, access sourceAccess) (resolvedVersion, error) {
 	t, err := e.resolveTarget(ctx, bucket, key)
 	if err != nil {
 		return resolvedVersion{}, err
@@ -201,7 +202,7 @@ func (e *Engine) findVersion(ctx context.Context, bucket, key, version string, c
 	}
 	if m.Origin != nil {
 		query.PlaceFrom, query.PlaceTo = from, to // restore the range for the second query
-		return e.resolveRemoteVersion(ctx, t, m, customerKey, query, requireLocal)
+		return e.resolveRemoteVersion(ctx, t, m, customerKey, query, access)
 	}
 	return e.resolveLocalVersion(ctx, t, m, customerKey)
 }
@@ -221,7 +222,7 @@ func (e *Engine) resolveLocalVersion(ctx context.Context, t target, m *metapb.Ma
 // loadManagedKey unwraps the version's object key through the KMS if the version uses SSE-S3 or
 // SSE-KMS.
 func (e *Engine) loadManagedKey(ctx context.Context, version *resolvedVersion) error {
-	if version.SSE.Method == 0 {
+	if version.SSE.Method == 0 || version.remote != nil {
 		return nil
 	}
 	return e.loadObjectKey(ctx, version, nil)

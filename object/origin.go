@@ -1,6 +1,7 @@
 package object
 
 import (
+	"cmp"
 	"context"
 	"io"
 
@@ -35,8 +36,20 @@ type RemoteObject struct {
 	Headers, Metadata map[string]string
 	StorageClass      string
 	Checksum          *ChecksumValue
+	SSE               seal.SSE // the server-managed encryption that the local copy will have
+	// Parts is empty if the source cannot list the parts. Requests that need them then copy the
+	// data first. An object that is not Multipart has one part.
+	Parts     []RemotePart
+	Multipart bool
 	// Read writes n bytes starting at off to w.
 	Read func(ctx context.Context, off, n int64, w io.Writer) error
+}
+
+// RemotePart describes a part of a RemoteObject.
+type RemotePart struct {
+	Number   int
+	Size     int64  // bytes of plaintext
+	Checksum []byte // raw, with the algorithm of RemoteObject.Checksum; nil if unknown
 }
 
 // SetOrigins sets the source from which the data of remote versions is fetched.
@@ -97,41 +110,134 @@ func newRemoteVersion(t target, m *metapb.Manifest) (*RemoteVersion, error) {
 	return &RemoteVersion{Bucket: t.bucketName, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
 }
 
-// resolveRemoteVersion prepares to read a version whose data is in another store. If the data could
-// be fetched, the result refers to the local copy. Otherwise it refers to the other store.
-func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, query *metapb.GetVersion, requireLocal bool) (resolvedVersion, error) {
+// sourceAccess specifies what a request needs from a version whose data is in another store.
+type sourceAccess int
+
+const (
+	needBytes     sourceAccess = iota
+	needParts                  // also the part boundaries
+	needLocalData              // the data must be copied to this cluster first
+)
+
+// checkCustomerKeyUse returns an error if the request lacks a required SSE-C key, or has a key that
+// does not apply.
+func checkCustomerKeyUse(o *metapb.Origin, customerKey *seal.CustomerKey) error {
 	switch {
-	case m.Origin.Customer && customerKey == nil:
-		return resolvedVersion{}, errSSECRequired()
-	case !m.Origin.Customer && customerKey != nil:
-		return resolvedVersion{}, errSSECNotApplicable()
+	case o.Customer && customerKey == nil:
+		return errSSECRequired()
+	case !o.Customer && customerKey != nil:
+		return errSSECNotApplicable()
 	}
+	return nil
+}
+
+// fetchRemoteVersion calls Origins.Fetch for the version m. It returns either m and a RemoteObject,
+// or the manifest of the local copy, which it looks up with query.
+func (e *Engine) fetchRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, query *metapb.GetVersion, access sourceAccess) (*metapb.Manifest, *RemoteObject, error) {
 	origins := e.origins.Load()
 	if origins == nil {
-		return resolvedVersion{}, kind.New(kind.Unavailable, "the object's data has not yet been imported from %q", m.Origin.Source)
+		return nil, nil, kind.New(kind.Unavailable, "the object's data has not yet been imported from %q", m.Origin.Source)
 	}
 	v, err := newRemoteVersion(t, m)
 	if err != nil {
+		return nil, nil, err
+	}
+	remote, fetchErr := (*origins).Fetch(ctx, v, customerKey, access == needLocalData)
+	if fetchErr == nil && remote != nil {
+		if access == needBytes || access == needParts && len(remote.Parts) > 0 {
+			return m, remote, nil
+		}
+		_, fetchErr = (*origins).Fetch(ctx, v, customerKey, true)
+	}
+	// Fetch also fails if the data has just been imported and then deleted from the source.
+	local, err := e.queryVersion(ctx, t, v.ID.String(), query)
+	if err == nil && local.Origin == nil {
+		return local, nil, nil
+	}
+	if err = cmp.Or(fetchErr, err); err == nil {
+		err = kind.New(kind.Unavailable, "the object's data is still missing after it was fetched from %q", m.Origin.Source)
+	}
+	return nil, nil, err
+}
+
+// resolveRemoteVersion prepares to read a version whose data is in another store. If the data could
+// be fetched, the result refers to the local copy. Otherwise it refers to the other store.
+func (e *Engine) resolveRemoteVersion(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, query *metapb.GetVersion, access sourceAccess) (resolvedVersion, error) {
+	if err := checkCustomerKeyUse(m.Origin, customerKey); err != nil {
 		return resolvedVersion{}, err
 	}
-	remote, err := (*origins).Fetch(ctx, v, customerKey, requireLocal)
+	m, remote, err := e.fetchRemoteVersion(ctx, t, m, customerKey, query, access)
 	if err != nil {
 		return resolvedVersion{}, err
 	}
 	if remote == nil {
-		local, err := e.queryVersion(ctx, t, v.ID.String(), query)
-		switch {
-		case err != nil:
-			return resolvedVersion{}, err
-		case local.Origin != nil:
-			return resolvedVersion{}, kind.New(kind.Unavailable, "the object's data is still missing after it was fetched from %q", m.Origin.Source)
+		return e.resolveLocalVersion(ctx, t, m, customerKey)
+	}
+	remote.describe(m)
+	resumable := *remote
+	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m), remote: &resumable}
+	f.Checksum, f.SSE = remote.Checksum, seal.SSE{Method: remote.SSE.Method, BucketKey: remote.SSE.BucketKey}
+	if f.SSE.Method == seal.SSEKMS {
+		f.SSE.KeyID = remote.SSE.KeyID
+	}
+	resumable.Read = func(ctx context.Context, off, n int64, w io.Writer) error {
+		out := &progressWriter{w: w}
+		err := remote.Read(ctx, off, n, out)
+		// An error after the last byte is a failed check of the data that was already written.
+		if err == nil || out.err != nil || out.n >= n && n > 0 {
+			return err
 		}
-		return e.resolveLocalVersion(ctx, t, local, customerKey)
+		// The data may have been imported, and then deleted from the source, during the read.
+		local, queryErr := e.queryVersion(ctx, t, f.Identity.String(), &metapb.GetVersion{})
+		if queryErr != nil || local.Origin != nil {
+			return err
+		}
+		return e.streamLocalCopy(ctx, t, local, customerKey, off+out.n, n-out.n, w)
 	}
-	if remote.Headers != nil {
-		m.Headers, m.Metadata, m.StorageClass = remote.Headers, remote.Metadata, remote.StorageClass
-	}
-	f := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m), remote: remote}
-	f.Checksum = remote.Checksum
 	return f, nil
+}
+
+// describe adds the attributes that only the other store has to the manifest m.
+func (r *RemoteObject) describe(m *metapb.Manifest) {
+	if r.Headers != nil {
+		m.Headers, m.Metadata, m.StorageClass = r.Headers, r.Metadata, r.StorageClass
+	}
+	if r.Checksum != nil && len(r.Parts) > 0 {
+		m.Checksum = &metapb.Checksum{Algorithm: r.Checksum.Algorithm, Type: r.Checksum.Type}
+	}
+	m.Multipart = r.Multipart
+	for _, p := range r.Parts {
+		part := &metapb.Part{Number: uint32(p.Number), Size: uint64(p.Size), ModifiedMs: m.ModifiedMs}
+		if m.Checksum != nil {
+			part.Checksum = &metapb.Checksum{Algorithm: m.Checksum.Algorithm, Value: p.Checksum}
+		}
+		m.Parts = append(m.Parts, part)
+	}
+}
+
+// streamLocalCopy writes bytes [off, off+n) of the version m to w.
+func (e *Engine) streamLocalCopy(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, off, n int64, w io.Writer) error {
+	v, err := e.resolveLocalVersion(ctx, t, m, customerKey)
+	if err == nil {
+		err = e.loadManagedKey(ctx, &v)
+	}
+	if err != nil {
+		return err
+	}
+	defer v.key.Zero()
+	_, err = e.reader.streamObject(ctx, v, off, n, w)
+	return err
+}
+
+// progressWriter records the number of bytes written to w, and the result of the last write.
+type progressWriter struct {
+	w   io.Writer
+	n   int64
+	err error
+}
+
+func (p *progressWriter) Write(b []byte) (n int, _ error) {
+	n, p.err = p.w.Write(b)
+	p.n += int64(n)
+	return n, p.err
 }

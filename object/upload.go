@@ -219,7 +219,7 @@ func newPartInfo(p *metapb.Part, sum []byte) PartInfo {
 
 // CopyPart stores a part whose data is copied from another object.
 func (e *Engine) CopyPart(ctx context.Context, r PartCopyRequest) (PartInfo, error) {
-	src, err := e.openCopySource(ctx, r.Source)
+	src, err := e.openCopySource(ctx, r.Source, needBytes)
 	if err != nil {
 		return PartInfo{}, err
 	}
