@@ -64,7 +64,7 @@ func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, n
 		PostSignatureV2: s.cfg.PostSignatureV2, PresignSignatureV2: s.cfg.PresignSignatureV2, PresignUnsignedSSEC: s.cfg.PresignUnsignedSSEC,
 		AnyRegion: s.cfg.AnyRegion, CORSOrigins: s.cfg.CORSOrigins, IgnoreACLs: s.cfg.IgnoreACLs,
 		MinIOMode: miniopolicy.Mode(s.cfg.ImpliedPermissions), Level: func() release.Level { return s.directory.View().Level },
-		BlockSSEC: s.cfg.BlockSSEC, MinIO: minio, Targets: replication, Replicas: replication,
+		BlockSSEC: s.cfg.BlockSSEC, AutoEncryption: s.cfg.AutoEncryption, MinIO: minio, Targets: replication, Replicas: replication,
 		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership,
 		Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,
 		Traces: &s.frontend.traces, LastMetadataBackup: s.backups.LastObjectBackup,

@@ -86,6 +86,8 @@ type Config struct {
 	LDAP ldap.Config
 	// BlockSSEC rejects SSE-C uploads, except to buckets that explicitly allow them.
 	BlockSSEC bool
+	// AutoEncryption makes SSE-S3 the default encryption of buckets that have none.
+	AutoEncryption bool
 	// TrustedProxies lists the TLS-terminating proxies whose X-Forwarded-* headers are trusted.
 	TrustedProxies []netip.Prefix
 	// SecretsOverHTTP allows new secret keys to be returned over connections without TLS.

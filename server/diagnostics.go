@@ -67,7 +67,7 @@ func (c *Config) shareableSettings() map[string]any {
 		"TrustedProxies": c.TrustedProxies, "SecretsOverHTTP": c.SecretsOverHTTP, "Domains": c.Domains, "Region": c.Region,
 		"AnyRegion": c.AnyRegion, "CORSOrigins": c.CORSOrigins, "IgnoreACLs": c.IgnoreACLs, "PlaceholderRoles": c.PlaceholderRoles,
 		"ImpliedPermissions": c.ImpliedPermissions, "HTTPSOnly": c.HTTPSOnly, "SecretMayBePublic": c.SecretMayBePublic,
-		"DefaultOwnership": c.DefaultOwnership, "Console": c.Console, "ConsoleAddress": c.ConsoleAddress,
+		"AutoEncryption": c.AutoEncryption, "DefaultOwnership": c.DefaultOwnership, "Console": c.Console, "ConsoleAddress": c.ConsoleAddress,
 		"ReclaimAfter": c.ReclaimAfter.String(), "ScrubInterval": c.ScrubInterval.String(), "NoMetadataBackup": c.NoMetadataBackup,
 		"LifecycleInterval": c.LifecycleInterval.String(), "LifecycleDay": c.LifecycleDay.String(),
 		"ShutdownDelay": c.ShutdownDelay.String(), "DrainTimeout": c.DrainTimeout.String(),

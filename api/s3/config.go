@@ -62,6 +62,8 @@ type Config struct {
 	Directory access.Directory
 	// DefaultOwnership applies to buckets without ownership controls. The default is acl.Enforced.
 	DefaultOwnership acl.Ownership
+	// AutoEncryption makes SSE-S3 the default encryption of buckets that have none.
+	AutoEncryption bool
 	// KMSNames converts between client-facing key identifiers and master key names.
 	KMSNames kms.Names
 	// BlockSSEC rejects SSE-C uploads unless the bucket explicitly allows them.

@@ -1,7 +1,6 @@
 package s3
 
 import (
-	"holdfast/api/s3/bucketconfig"
 	"holdfast/identity/policy"
 	"holdfast/object"
 	"holdfast/seal"
@@ -27,7 +26,7 @@ func (c *call) parseWriteEncryption(b *object.BucketInfo) error {
 	if c.keys.Customer != nil {
 		return c.s.buckets.CheckSSECAllowed(b)
 	}
-	byDefault, err := bucketconfig.DefaultSSE(b)
+	byDefault, err := c.s.buckets.DefaultSSE(b)
 	if err != nil {
 		return err
 	}

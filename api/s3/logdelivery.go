@@ -8,7 +8,6 @@ import (
 	"net/url"
 
 	"holdfast/api/accesslog"
-	"holdfast/api/s3/bucketconfig"
 	"holdfast/bucket/logging"
 	"holdfast/bucket/notification"
 	"holdfast/identity/access"
@@ -75,7 +74,7 @@ func (s *Server) StoreLog(ctx context.Context, batch *accesslog.Batch) error {
 	if a.ACL, err = s.buckets.LogObjectACL(c.cachedBucket, batch.Config.Grants); err != nil {
 		return err
 	}
-	sse, err := bucketconfig.DefaultSSE(c.cachedBucket)
+	sse, err := c.s.buckets.DefaultSSE(c.cachedBucket)
 	if err != nil {
 		return err
 	}

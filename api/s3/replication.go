@@ -10,7 +10,6 @@ import (
 	"strconv"
 
 	"holdfast/api/s3/authz"
-	"holdfast/api/s3/bucketconfig"
 	"holdfast/api/s3/params"
 	"holdfast/api/s3/s3err"
 	"holdfast/bucket/lock"
@@ -111,7 +110,7 @@ func (c *call) applyUploadRulesToReplica(b *object.BucketInfo, r *object.Replica
 	var byDefault seal.SSE
 	if r.Sealed != nil { // SSE-C takes precedence over the default encryption
 		err = c.s.buckets.ApplySSECBlock(b, r.Sealed)
-	} else if byDefault, err = bucketconfig.DefaultSSE(b); byDefault.Method != 0 {
+	} else if byDefault, err = c.s.buckets.DefaultSSE(b); byDefault.Method != 0 {
 		r.SSE = byDefault
 	}
 	if err != nil {

@@ -56,7 +56,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s.buckets = bucketconfig.New(bucketconfig.Config{
 		Store: cfg.Engine, Directory: cfg.Directory, Authorizer: s.authorizer, Targets: cfg.Targets, Replicas: cfg.Replicas, Region: cfg.Region,
-		AnyRegion: cfg.AnyRegion, IgnoreACLs: cfg.IgnoreACLs, MinIOMode: cfg.MinIOMode, Level: cfg.Level,
+		AnyRegion: cfg.AnyRegion, IgnoreACLs: cfg.IgnoreACLs, AutoEncryption: cfg.AutoEncryption, MinIOMode: cfg.MinIOMode, Level: cfg.Level,
 		DefaultOwnership: cfg.DefaultOwnership, KMSNames: cfg.KMSNames, BlockSSEC: cfg.BlockSSEC, Now: cfg.Now, Logger: cfg.Logger,
 	})
 	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, LastMetadataBackup: cfg.LastMetadataBackup}

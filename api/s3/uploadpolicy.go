@@ -2,7 +2,6 @@ package s3
 
 import (
 	"holdfast/api/s3/authz"
-	"holdfast/api/s3/bucketconfig"
 	"holdfast/api/s3/params"
 	"holdfast/internal/kind"
 	"holdfast/seal"
@@ -93,7 +92,7 @@ func (c *call) uploadEncryptionKeys() ([]encryptionKeys, error) {
 	if err != nil {
 		return nil, err
 	}
-	byDefault, err := bucketconfig.DefaultSSE(b)
+	byDefault, err := c.s.buckets.DefaultSSE(b)
 	if err == nil && c.s.buckets.ResolveKeyID(&byDefault) == nil && byDefault.Method == sse.Method && byDefault.KeyID == sse.KeyID {
 		all = append(all, encryptionKeys{})
 	}

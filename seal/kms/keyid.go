@@ -3,6 +3,7 @@ package kms
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -27,6 +28,9 @@ type Names struct {
 	// Default is the key to use if the client does not specify one. If it is empty, KeyDefault is
 	// used, which is not a valid key name in Vault.
 	Default string
+	// MinIOKey is the name of MinIO's master key, or "". It selects the default key, which every user
+	// may use, as in MinIO.
+	MinIOKey string
 }
 
 // ParseKeyID extracts the master key name from a key ID sent by a client. The ID may be NAME,
@@ -34,7 +38,7 @@ type Names struct {
 // empty ID selects the default key. ParseKeyID does not check that the key exists. Its errors have
 // the code NotFound and the AWS error message.
 func (n Names) ParseKeyID(keyID string) (string, error) {
-	if keyID == "" {
+	if slices.Contains(n.defaultKeyIDs(), keyID) {
 		return cmp.Or(n.Default, KeyDefault), nil
 	}
 	if len(keyID) > maxKeyIDLen {
@@ -69,6 +73,14 @@ func (n Names) ParseKeyID(keyID string) (string, error) {
 	return name, nil
 }
 
+// defaultKeyIDs returns the key IDs that select the default key without naming it.
+func (n Names) defaultKeyIDs() []string {
+	if n.MinIOKey == "" {
+		return []string{""}
+	}
+	return []string{"", n.MinIOKey, "arn:aws:kms:" + n.MinIOKey}
+}
+
 // ARN returns the ARN of the named key, as it appears in responses.
 func (n Names) ARN(name string) string {
 	return "arn:aws:kms:" + n.Region + ":" + n.Account + ":key/" + name
@@ -79,7 +91,7 @@ func (n Names) KeyIDs(name string) []string {
 	arn := n.ARN(name)
 	ids := []string{arn, name, "key/" + name, "alias/" + name, strings.Replace(arn, ":key/", ":alias/", 1)}
 	if name == cmp.Or(n.Default, KeyDefault) {
-		ids = append(ids, "")
+		ids = append(ids, n.defaultKeyIDs()...)
 	}
 	return ids
 }

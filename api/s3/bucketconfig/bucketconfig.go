@@ -47,6 +47,7 @@ type Config struct {
 	Level            func() release.Level // nil means the highest level
 	IgnoreACLs       bool
 	DefaultOwnership acl.Ownership
+	AutoEncryption   bool
 	KMSNames         kms.Names
 	BlockSSEC        bool
 	Now              func() time.Time

@@ -50,20 +50,24 @@ func (s *Service) preserveSSECBlock(_ context.Context, r *Request, value xmlio.W
 	return nil
 }
 
-// DefaultSSE returns the default encryption of b, or the zero SSE if it has none.
-func DefaultSSE(b *object.BucketInfo) (seal.SSE, error) {
+// DefaultSSE returns the default encryption of b. If b has none, it returns SSE-S3 with
+// Config.AutoEncryption, and the zero SSE otherwise.
+func (s *Service) DefaultSSE(b *object.BucketInfo) (sse seal.SSE, err error) {
+	if s.cfg.AutoEncryption {
+		sse.Method = seal.SSES3
+	}
 	conf, err := defaultEncryption(b)
 	if conf == nil {
-		return seal.SSE{}, err
+		return sse, err
 	}
-	s := seal.SSE{KeyID: conf.KeyID, BucketKey: conf.BucketKey}
+	sse.KeyID, sse.BucketKey = conf.KeyID, conf.BucketKey
 	switch conf.Algorithm {
 	case encryption.SSES3:
-		s.Method = seal.SSES3
+		sse.Method = seal.SSES3
 	case encryption.SSEKMS:
-		s.Method = seal.SSEKMS
+		sse.Method = seal.SSEKMS
 	}
-	return s, nil
+	return sse, nil
 }
 
 // ResolveKeyID replaces the key ID of SSE-KMS, which may be an alias or an ARN, with the name of the

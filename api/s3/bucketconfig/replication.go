@@ -134,7 +134,7 @@ func (s *Service) recordKMSPrincipal(r *Request, change *object.BucketChange) er
 	if !r.Principal.IsSessionIndependent() {
 		return kind.New(kind.AccessDenied, "Replication rules for SSE-KMS objects cannot be set with a session or access key that has its own policies or tags. Use IAM user credentials.")
 	}
-	sse, err := DefaultSSE(r.Bucket)
+	sse, err := s.DefaultSSE(r.Bucket)
 	if err != nil {
 		return err
 	}
