@@ -112,8 +112,10 @@ type Info struct {
 	Identity         id.Version // internal version ID; set even for null versions
 	ExactModified    time.Time  // Modified with millisecond precision
 	HasWriter        bool       // the version was stored with Attributes.Writer, which Info omits
-	Changed          time.Time  // last change to tags, locks or ACL in a replicated bucket; zero if none
-	RewrappedMs      int64      // time of the last key rotation in place, in Unix milliseconds; 0 if none
+	// Away is set if the data is still at the import source.
+	Away        bool
+	Changed     time.Time // last change to tags, locks or ACL in a replicated bucket; zero if none
+	RewrappedMs int64     // time of the last key rotation in place, in Unix milliseconds; 0 if none
 	// Deliveries holds the state of an SSE-C version at each destination that it was sent to.
 	Deliveries map[string]metapb.Delivery
 }
@@ -406,6 +408,8 @@ type ListUploadsRequest struct {
 	Bucket, Prefix, Delimiter, KeyAfter, UploadAfter string
 	AfterPrefix                                      bool
 	Limit                                            int
+	// HideImports omits the temporary uploads of imports, unless they appear to be abandoned.
+	HideImports bool
 }
 
 // UploadEntry is an upload or a common prefix.

@@ -259,7 +259,7 @@ func infoFromManifest(t target, m *metapb.Manifest) Info {
 	if m.Multipart {
 		i.Parts = len(m.Parts)
 	}
-	i.HasWriter = m.Writer != ""
+	i.HasWriter, i.Away = m.Writer != "", m.Origin != nil
 	i.ExactModified = time.UnixMilli(m.ModifiedMs).UTC()
 	i.Identity, _ = id.FromBytes[id.Version](m.VersionId)
 	if m.ChangedMs > 0 {

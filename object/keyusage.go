@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"holdfast/bucket/customerkey"
 	"holdfast/bucket/replication"
 	"holdfast/internal/kind"
@@ -121,14 +123,26 @@ func (e *Engine) fillUsagePage(ctx context.Context, b bucketRecord, r *KeyUsageR
 	if err != nil {
 		return err
 	}
+	var remote []int // indexes in page.Uses
 	for _, en := range entries {
 		switch c := en.Current; {
 		case c.GetDeleteMarker():
 		case c.GetSealed() && !c.Managed, isSSEC(en.Upload.GetEnvelope()):
+			if c.GetAway() && (r.Key != nil || r.SourceKey != nil) {
+				remote = append(remote, len(page.Uses))
+			}
 			page.Uses = append(page.Uses, e.describeKeyUse(ctx, target{bucket: b.id, bucketName: b.Name, key: en.Key}, en, r))
 		case !r.Uploads:
 			page.Skipped++
 		}
+	}
+	var probes errgroup.Group
+	probes.SetLimit(maxConcurrentKeyProbes)
+	for _, i := range remote {
+		probes.Go(func() error {
+			e.tryKeysAtSource(ctx, r, &page.Uses[i])
+			return ctx.Err()
+		})
 	}
 	if more {
 		last := entries[len(entries)-1]
@@ -137,7 +151,30 @@ func (e *Engine) fillUsagePage(ctx context.Context, b bucketRecord, r *KeyUsageR
 			page.NextID = versionMarker(last)
 		}
 	}
-	return nil
+	return probes.Wait()
+}
+
+// maxConcurrentKeyProbes is the number of versions whose files on a source's drives are read
+// concurrently for one page.
+const maxConcurrentKeyProbes = 16
+
+// tryKeysAtSource tests the keys of r on a version that has no envelope yet. It leaves use untested
+// unless the version can be read from a source's drives.
+func (e *Engine) tryKeysAtSource(ctx context.Context, r *KeyUsageRequest, use *customerkey.Use) {
+	var opens [2]bool
+	for i, key := range []*seal.CustomerKey{r.Key, r.SourceKey} {
+		if key == nil {
+			continue
+		}
+		switch info, err := e.probeSourceDrives(ctx, r.Bucket, use.Key, use.VersionID, key); {
+		case kind.Is(err, kind.SSECWrongKey):
+		case err != nil || info == nil:
+			return
+		default:
+			opens[i] = true
+		}
+	}
+	use.OpensWithKey, use.OpensWithSourceKey, use.Untested = opens[0], opens[1], ""
 }
 
 func newUsagePage(b *bucketRecord, r *KeyUsageRequest) (page customerkey.UsagePage, err error) {

@@ -3,6 +3,8 @@ package object
 import (
 	"context"
 	"math"
+	"slices"
+	"time"
 
 	"holdfast/internal/id"
 	"holdfast/meta"
@@ -74,8 +76,26 @@ func (e *Engine) listUploadEntries(ctx context.Context, b bucketRecord, r ListUp
 		if last != nil {
 			q.KeyAfter, q.AfterPrefix, q.UploadAfter = last.Key, last.CommonPrefix, last.Upload.GetUploadId()
 		}
-		return e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListUploads{ListUploads: q}})
+		for {
+			a, err := e.cfg.Metadata.Query(ctx, group, &metapb.Query{Bucket: b.id[:], Op: &metapb.Query_ListUploads{ListUploads: q}})
+			if err != nil || !r.HideImports || len(a.Entries) == 0 {
+				return a, err
+			}
+			last = a.Entries[len(a.Entries)-1]
+			if a.Entries = slices.DeleteFunc(a.Entries, e.isRecentImportUpload); len(a.Entries) > 0 || !a.Truncated {
+				return a, nil
+			}
+			q.KeyAfter, q.AfterPrefix, q.UploadAfter = last.Key, false, last.Upload.UploadId
+		}
 	})
+}
+
+// maxHiddenUploadAge is how long the temporary upload of an import is hidden from clients. An older
+// upload was probably left by a crash, and is listed so that its space can be freed.
+const maxHiddenUploadAge = 24 * time.Hour
+
+func (e *Engine) isRecentImportUpload(en *metapb.Entry) bool {
+	return en.Upload.GetInitiator() == AdoptionInitiator && e.cfg.Now().Sub(time.UnixMilli(en.Upload.InitiatedMs)) < maxHiddenUploadAge
 }
 
 // fetchPageFunc fetches up to limit entries from one group, starting after the entry lastEntry.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -74,6 +75,9 @@ type LostPage struct {
 	Next    *LostCursor // nil at the end of the scan
 	// Incomplete is set if Lost may lack versions with corrupt shards.
 	Incomplete bool
+	// Unconverted is the number of scanned versions that are only in MinIO's files. They have no
+	// shards, so the scan cannot determine whether they are readable.
+	Unconverted int64
 }
 
 // DriveStatusFunc reports whether a drive is online, and whether it may come back online later. It must
@@ -140,11 +144,12 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 		corrupt, page.Incomplete = unreadable(ctx, pos.Group)
 	}
 	found := make([]*LostVersion, len(a.Entries))
+	var unconverted atomic.Int64
 	queries, ctx := errgroup.WithContext(ctx)
 	queries.SetLimit(maxLostQueries)
 	for i, en := range a.Entries {
 		v := newVersionEntry(en)
-		if v.DeleteMarker || v.Away {
+		if v.DeleteMarker {
 			continue
 		}
 		queries.Go(func() error {
@@ -154,6 +159,10 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 				return nil
 			}
 			if err != nil {
+				return err
+			}
+			if onDrives, err := e.isOnSourceDrives(ctx, m); onDrives || err != nil {
+				unconverted.Add(1)
 				return err
 			}
 			if l := cmp.Or(assessDataLoss(m, driveStatus), assessCorruption(m, corrupt)); l != nil {
@@ -166,6 +175,7 @@ func (e *Engine) findLostInGroup(ctx context.Context, pos LostCursor, driveStatu
 	if err := queries.Wait(); err != nil {
 		return nil, err
 	}
+	page.Unconverted = unconverted.Load()
 	for _, l := range found {
 		if l != nil {
 			page.Lost = append(page.Lost, *l)

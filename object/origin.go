@@ -21,6 +21,15 @@ type Origins interface {
 	Fetch(ctx context.Context, v *RemoteVersion, customer *seal.CustomerKey, requireLocal bool) (*RemoteObject, error)
 }
 
+// DriveOrigins is implemented by Origins that can also read the files on MinIO's drives. For such a
+// source, Fetch checks an SSE-C key without sending it anywhere, returns a RemoteObject with Parts
+// unless requireLocal is set, and copies SSE-C data without its key. If it does need the key, it
+// returns kind.SSECRequired.
+type DriveOrigins interface {
+	// ReadsDrives reports whether the named source consists of drives.
+	ReadsDrives(ctx context.Context, source string) (bool, error)
+}
+
 // RemoteVersion describes a version whose data is still in another store.
 type RemoteVersion struct {
 	Bucket, Key string
@@ -58,6 +67,27 @@ func (e *Engine) SetOrigins(o Origins) { e.origins.Store(&o) }
 // SupportsRemoteVersions reports whether all nodes support remote versions, which keep their data
 // in another store.
 func (e *Engine) SupportsRemoteVersions() bool { return e.catalog.protocolLevel() >= release.Sources }
+
+// AdoptStub is like Adopt for a delete marker or a version with an Origin. It is faster, because it
+// relies on the metadata group to recognize a version that already exists.
+func (e *Engine) AdoptStub(ctx context.Context, a *Adoption) error {
+	t, err := e.resolveTarget(ctx, a.Bucket, a.Key)
+	if err != nil {
+		return err
+	}
+	// The quota check would count an existing version twice.
+	if t.quota > 0 || a.Origin == nil && !a.DeleteMarker {
+		return e.adopt(ctx, t, a)
+	}
+	if err := e.checkNotFuture("version", a.Modified); err != nil {
+		return err
+	}
+	condition := a.configureOrdering(&t)
+	if a.DeleteMarker {
+		return e.adoptDeleteMarker(ctx, t, a, condition)
+	}
+	return e.adoptWithoutData(ctx, t, a, condition)
+}
 
 // adoptWithoutData stores only the metadata of a version.
 func (e *Engine) adoptWithoutData(ctx context.Context, t target, a *Adoption, cond *metapb.Condition) error {
@@ -108,6 +138,67 @@ func newRemoteVersion(t target, m *metapb.Manifest) (*RemoteVersion, error) {
 		return nil, kind.Wrap(kind.Corrupt, err, "invalid version ID in manifest")
 	}
 	return &RemoteVersion{Bucket: t.bucketName, Key: t.key, ID: v, Null: m.NullVersion, ETag: m.Etag, Size: int64(m.Size), Origin: m.Origin}, nil
+}
+
+// isOnSourceDrives reports whether the data of m is still in the files of a DriveOrigins source.
+func (e *Engine) isOnSourceDrives(ctx context.Context, m *metapb.Manifest) (bool, error) {
+	if origins := e.origins.Load(); m.Origin != nil && origins != nil {
+		if drives, ok := (*origins).(DriveOrigins); ok {
+			return drives.ReadsDrives(ctx, m.Origin.Source)
+		}
+	}
+	return false, nil
+}
+
+// convertOnDemand copies the data of m if it is on a source's drives, and looks up the new manifest
+// with query. It returns m for any other version, and if the copy needs the missing SSE-C key.
+func (e *Engine) convertOnDemand(ctx context.Context, t target, m *metapb.Manifest, customerKey *seal.CustomerKey, query *metapb.GetVersion) (*metapb.Manifest, error) {
+	if onDrives, err := e.isOnSourceDrives(ctx, m); !onDrives || err != nil {
+		return m, err
+	}
+	local, _, err := e.fetchRemoteVersion(ctx, t, m, customerKey, query, needLocalData)
+	if kind.Is(err, kind.SSECRequired) {
+		return m, nil
+	}
+	return local, err
+}
+
+// probeSourceDrives returns the Info that a read of a version with customerKey would return,
+// without copying data. It returns nil if only a request to another server could provide the Info.
+func (e *Engine) probeSourceDrives(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey) (*Info, error) {
+	t, err := e.resolveTarget(ctx, bucket, key)
+	if err != nil {
+		return nil, err
+	}
+	query := &metapb.GetVersion{WithoutParts: true}
+	m, err := e.queryVersion(ctx, t, version, query)
+	if err != nil {
+		return nil, err
+	}
+	var v resolvedVersion
+	switch onDrives, sourceErr := e.isOnSourceDrives(ctx, m); {
+	case m.Origin == nil: // converted in the meantime
+		v, err = e.resolveLocalVersion(ctx, t, m, customerKey)
+	case onDrives:
+		v, err = e.resolveRemoteVersion(ctx, t, m, customerKey, query, needBytes)
+	default:
+		return nil, sourceErr
+	}
+	v.key.Zero()
+	return &v.Info, err
+}
+
+// ResolveEncryption sets info.SSE in a result of Stat if the version is on a source's drives. The
+// manifest of such a version does not record server-managed encryption.
+func (e *Engine) ResolveEncryption(ctx context.Context, info *Info) error {
+	if !info.Away || info.Sealed {
+		return nil
+	}
+	found, err := e.probeSourceDrives(ctx, info.Bucket, info.Key, info.Identity.String(), nil)
+	if err == nil && found != nil {
+		info.SSE = found.SSE
+	}
+	return err
 }
 
 // sourceAccess specifies what a request needs from a version whose data is in another store.

@@ -46,7 +46,15 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 	}
 	info := infoFromManifest(t, m)
 	if err == nil {
+		err = e.ResolveEncryption(ctx, &info)
+	}
+	if err == nil {
 		err = r.Authorize(&info)
+	}
+	if err == nil && m.Origin != nil {
+		if err = checkCustomerKeyUse(m.Origin, r.OldKey); err == nil {
+			m, err = e.convertOnDemand(ctx, t, m, r.OldKey, &metapb.GetVersion{WithoutParts: true})
+		}
 	}
 	if err == nil {
 		err = r.checkApplicable(m)

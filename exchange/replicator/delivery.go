@@ -114,6 +114,8 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		return nil, err
 	}
 	info.Bucket, info.Key = bucket, event.Key
+	// The rules and permissions depend on the encryption, so nothing is sent while it is unknown.
+	encryptionErr := p.engine.ResolveEncryption(ctx, &info)
 	if err := p.recordDeliveries(ctx, &info, version, rules.resolveUnknownDestinations(&info)); err != nil {
 		return nil, err
 	}
@@ -123,7 +125,7 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		if err != nil {
 			return deliveryUpdate(&info, version, deliveries), err // this error is not specific to the version
 		}
-		err = p.authorize(ctx, &rules, &info, r.Destination.BucketName())
+		err = cmp.Or(encryptionErr, p.authorize(ctx, &rules, &info, r.Destination.BucketName()))
 		destination := rules.destinationName(r)
 		switch {
 		case err != nil:
@@ -141,7 +143,7 @@ func (p *Peer) replicateEvent(ctx context.Context, event *metapb.Event, out *out
 		if err == nil && p.tracksDelivery(&info, isHoldfast) && info.Deliveries[destination] != metapb.Delivery_CURRENT {
 			rules.addDelivery(deliveries, &info, destination, metapb.Delivery_CURRENT)
 		}
-		err = classifyFutureDateError(err, &info)
+		err = classifySourceError(classifyFutureDateError(err, &info), &info)
 		code := failureCode(err)
 		denial := new(replication.Denial)
 		denied := errors.As(err, &denial)

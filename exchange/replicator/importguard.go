@@ -54,3 +54,12 @@ func (p *Peer) protectImportSource(ctx context.Context, destBucket string, info 
 	return fmt.Errorf("%w: cannot overwrite data that has not been imported yet in unversioned bucket %s; run: mc version enable ALIAS/%s",
 		outbox.ErrBucketRejected, destBucket, plaintext.ShellWord(destBucket, "BUCKET"))
 }
+
+// classifySourceError makes err permanent if the data of a version cannot be read from its import
+// source or converted. That can last for months, and retries would delay the other versions.
+func classifySourceError(err error, info *object.Info) error {
+	if k := kind.Of(err); info.Away && (k == kind.Corrupt || k == kind.NotImplemented || k == kind.Full) {
+		return &permanentError{"SrcObjectNotImported", err.Error()}
+	}
+	return err
+}

@@ -22,6 +22,7 @@ import (
 type Engine interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
+	ResolveEncryption(ctx context.Context, info *object.Info) error
 	Get(ctx context.Context, r object.GetRequest) (*object.Reader, error)
 	OpenSealed(ctx context.Context, bucket, key, version string) (*object.SealedVersion, error)
 	SupportsCiphertext() bool

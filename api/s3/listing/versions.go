@@ -59,7 +59,7 @@ func Versions(ctx context.Context, r *Request) (_ *xmlio.Writer, err error) {
 // Uploads implements ListMultipartUploads.
 func Uploads(ctx context.Context, r *Request) (_ *xmlio.Writer, err error) {
 	q := r.Query
-	req := object.ListUploadsRequest{Bucket: r.Bucket, Prefix: q.Get("prefix"), Delimiter: q.Get("delimiter"), KeyAfter: q.Get("key-marker")}
+	req := object.ListUploadsRequest{Bucket: r.Bucket, Prefix: q.Get("prefix"), Delimiter: q.Get("delimiter"), KeyAfter: q.Get("key-marker"), HideImports: true}
 	if req.KeyAfter != "" { // upload-id-marker is ignored without key-marker
 		req.UploadAfter = q.Get("upload-id-marker")
 		if _, err := id.Parse[id.Upload](req.UploadAfter); err != nil && req.UploadAfter != "" {
