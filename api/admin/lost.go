@@ -30,6 +30,9 @@ type LostPage struct {
 	After    string               `json:"after,omitempty"`
 	// Incomplete is set if a node did not report the corrupt shards that it has found.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// Unconverted is the number of versions that were not checked, because only MinIO's files hold
+	// their data.
+	Unconverted int64 `json:"unconverted,omitempty"`
 	// Rollback is set on the last page if versions may be missing that the scan cannot name.
 	Rollback *operations.Rollback `json:"rollback,omitempty"`
 }
@@ -68,7 +71,7 @@ func scanLost(ctx context.Context, c *call, r LostMarking) (*LostPage, error) {
 	if err != nil {
 		return nil, err
 	}
-	page := &LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned, Incomplete: found.Incomplete}
+	page := &LostPage{Versions: append([]object.LostVersion{}, found.Lost...), Scanned: found.Scanned, Incomplete: found.Incomplete, Unconverted: found.Unconverted}
 	if found.Next != nil {
 		raw, err := json.Marshal(found.Next)
 		if err != nil {

@@ -107,6 +107,9 @@ type Config struct {
 	// ImportingBuckets returns the buckets of all unfinished imports, including buckets that do not
 	// exist yet. It may be nil.
 	ImportingBuckets func(context.Context) ([]string, error)
+	// MinIOBuckets returns the buckets of a takeover whose files have not been purged, including
+	// deleted buckets. It may be nil.
+	MinIOBuckets func(context.Context) ([]string, error)
 	// LastMetadataBackup returns the time of the newest metadata backups, or the zero time. It may be
 	// nil.
 	LastMetadataBackup func(context.Context) time.Time

@@ -59,7 +59,7 @@ func New(cfg Config) (*Server, error) {
 		AnyRegion: cfg.AnyRegion, IgnoreACLs: cfg.IgnoreACLs, AutoEncryption: cfg.AutoEncryption, MinIOMode: cfg.MinIOMode, Level: cfg.Level,
 		DefaultOwnership: cfg.DefaultOwnership, KMSNames: cfg.KMSNames, BlockSSEC: cfg.BlockSSEC, Now: cfg.Now, Logger: cfg.Logger,
 	})
-	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, LastMetadataBackup: cfg.LastMetadataBackup}
+	s.keys = keyregistry.Registry{Store: cfg.Engine, ImportingBuckets: cfg.ImportingBuckets, MinIOBuckets: cfg.MinIOBuckets, LastMetadataBackup: cfg.LastMetadataBackup}
 	s.documents = budget.New(budget.Config{Bytes: documentMemory, MaxWait: documentWaitTimeout, OnContention: func() { s.senders.AbortSlowest(time.Now()) }})
 	regions := sigv4.AcceptedRegions(cfg.Region, cfg.AnyRegion)
 	s.verifier = sigv4.New(sigv4.Config{Lookup: cfg.Credentials, Regions: regions, Now: cfg.Now, QueryV2: s.queryV2(), UnsignedSSEC: cfg.PresignUnsignedSSEC})

@@ -43,6 +43,10 @@ type UsagePage struct {
 	// Importing is set if an unfinished import can add versions with any key to the bucket. Only
 	// the first page of a listing reports it.
 	Importing bool `json:"importing,omitempty"`
+	// MinIOFiles is set if the bucket was taken over from MinIO, whose files have not been purged.
+	// Only the first page reports it. A page with a checkpoint then also sets Importing, so that the
+	// check of an older client fails.
+	MinIOFiles bool `json:"minioFiles,omitempty"`
 	// Checkpoint is set if the request asked for it, except by release 0.4.0.
 	Checkpoint *Checkpoint `json:"checkpoint,omitempty"`
 	// Backups replaces Uses if the request asked for it, since release 0.6.0.
@@ -87,4 +91,5 @@ const (
 	UnlistedNone      = "none"
 	UnlistedDenied    = "denied"    // the caller's policies may hide buckets
 	UnlistedImporting = "importing" // an unfinished import may create buckets
+	UnlistedMinIO     = "minio"     // MinIO's files may hold deleted buckets
 )

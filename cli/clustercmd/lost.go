@@ -42,9 +42,9 @@ become "retired", and they count as missing when you remove other drives. To dro
 pass the cluster ID to --mark-lost. The objects remain in listings and keep their locks, but their
 data cannot be recovered even if the drives come back.
 
-Exit status: 0 if all versions are readable; 1 otherwise, if writes may be missing, or if a live node
-did not respond. With --mark-lost: 0 if all unreadable versions were marked as lost; 1 if some are
-"away" or "corrupt".`,
+Exit status: 0 if all versions are readable; 1 otherwise, if writes may be missing, if a live node
+did not respond, or if versions cannot be checked because they are only in MinIO's files. With
+--mark-lost: 0 if all unreadable versions were marked as lost; 1 if some are "away" or "corrupt".`,
 		Example: `  holdfast admin lost
   holdfast admin lost --bucket photos --json | jq -r '.versions[].key'`,
 	}
@@ -96,6 +96,10 @@ func scanLostVersions(s *session.Session, markLost bool, fetch func(after string
 	if r.total.Incomplete && !markLost {
 		err = errors.Join(err, errors.New("a node did not respond, so versions with corrupt shards may be missing; run the command again"))
 	}
+	if n := r.total.Unconverted; n > 0 && !markLost {
+		err = errors.Join(err, fmt.Errorf(`cannot check %s of %s, whose data is only in MinIO's files; see "holdfast admin import status"`,
+			display.Count(n), display.Plural(r.total.Scanned, "version")))
+	}
 	if r.total.Rollback != nil && !markLost {
 		err = errors.Join(err, describeRollback(r.total.Rollback))
 	}
@@ -125,7 +129,7 @@ func (r *lostReport) scan(markLost bool, fetch func(after string) (*admin.LostPa
 			}
 		}
 		t.Versions, t.Scanned, t.After = append(t.Versions, page.Versions...), t.Scanned+page.Scanned, page.After
-		t.Rollback = page.Rollback
+		t.Rollback, t.Unconverted = page.Rollback, t.Unconverted+page.Unconverted
 		if t.Incomplete = t.Incomplete || page.Incomplete; t.After == "" {
 			return nil
 		}
@@ -171,7 +175,7 @@ func (r *lostReport) finish() error {
 		return err
 	}
 	if !r.s.JSON {
-		if r.printed == 0 && r.total.Rollback == nil {
+		if r.printed == 0 && r.total.Rollback == nil && r.total.Unconverted == 0 {
 			fmt.Fprintf(r.s.Out, "Scanned %s. All have enough shards on reachable drives, and none is known to be corrupt.\n", display.Plural(int64(r.total.Scanned), "version"))
 		}
 		return nil

@@ -82,6 +82,8 @@ func (s *keySession) listAllBuckets(ctx context.Context, blockers *keyFindings) 
 		blockers.add("unlisted", "Some buckets may be hidden from you. Run the command as a user with the permission s3:ListAllMyBuckets.")
 	case unlisted == customerkey.UnlistedImporting:
 		blockers.add("import", "An unfinished import can still add buckets. Wait until \"holdfast admin import switch\" has completed.")
+	case unlisted == customerkey.UnlistedMinIO:
+		blockers.add(findingMinIOFiles, minIOFilesMessage)
 	case unlisted != customerkey.UnlistedNone, list.Next != "":
 		blockers.add("upgrade", "The server cannot confirm that its list of buckets is complete. Holdfast 0.5.0 or later is required.")
 	}
@@ -106,7 +108,9 @@ func (a *accountKeyUsage) mergeVerdicts() {
 			return f.Code == findingWrongFile || f.Code == findingWritable && !b.usesSSEC()
 		})
 		for _, f := range b.File.Blockers {
-			a.Blockers.add(f.Code, "s3://%s: %s", b.Bucket, f.Message)
+			if f.Code != findingMinIOFiles || !slices.Contains(a.Blockers, f) {
+				a.Blockers.add(f.Code, "s3://%s: %s", b.Bucket, f.Message)
+			}
 		}
 		for _, f := range b.File.Warnings {
 			if f.Code != findingUnregistered && !slices.Contains(a.Warnings, f) {

@@ -36,7 +36,11 @@ const (
 	findingUnregistered = "unregistered"
 	findingWritable     = "writable"
 	findingWrongFile    = "wrong-file"
+	findingMinIOFiles   = "minio-files"
 )
+
+const minIOFilesMessage = "MinIO's files still hold the objects that were deleted since the takeover, and still open with the keys from before any rotation. " +
+	`To delete the files, run "holdfast admin import purge minio".`
 
 // rotationTally summarizes the rotated versions of a bucket.
 type rotationTally struct {
@@ -138,7 +142,9 @@ func (c *bucketCheck) checkContent() {
 				"If the destination no longer exists, or its own check passes now or only asks for checks on other sites, pass --replicas-checked.", problem)
 		}
 	}
-	if c.before.Importing || c.after.Importing {
+	if c.before.MinIOFiles || c.after.MinIOFiles {
+		c.Blockers.add(findingMinIOFiles, minIOFilesMessage)
+	} else if c.before.Importing || c.after.Importing {
 		c.Blockers.add("import", "An unfinished import can still add versions that need the key. Wait until \"holdfast admin import switch\" has completed.")
 	}
 }

@@ -41,6 +41,8 @@ type RotationReport struct {
 	Uploads     []rotationProblem `json:"uploads"`
 	Problems    []rotationProblem `json:"problems"` // refused versions
 	Finished    bool              `json:"finished"` // every version was checked
+	// MinIOFiles is set if the old key still opens the copies in MinIO's files.
+	MinIOFiles bool `json:"minioFiles,omitempty"`
 }
 
 type rotationProblem struct {
@@ -194,7 +196,10 @@ func (r *rotation) runPass(ctx context.Context) error {
 		}
 		r.importing = r.importing || page.Importing
 		if r.pass == 1 {
-			r.record(func(report *RotationReport) { report.NotSSEC += int64(page.Skipped) })
+			r.record(func(report *RotationReport) {
+				report.NotSSEC += int64(page.Skipped)
+				report.MinIOFiles = report.MinIOFiles || page.MinIOFiles
+			})
 		}
 		return ctx.Err()
 	})
@@ -299,6 +304,9 @@ func (r *rotation) printReport() error {
 	display.PrintList(r.out, "Refused:", formatRotationProblems(report.Problems, report.Refused, "other version"))
 	display.PrintList(r.out, "Incomplete uploads that use the old key (complete or abort them, and run the command again):",
 		formatRotationProblems(report.Uploads, report.UploadCount, "other upload"))
+	if report.MinIOFiles && !r.labelOnly {
+		fmt.Fprintln(r.out, "Warning:", minIOFilesMessage)
+	}
 	return nil
 }
 

@@ -56,6 +56,8 @@ type KeyUsageReport struct {
 	Unknown keyTotals       `json:"unknown"` // no key name was recorded
 	Claimed keyTotals       `json:"claimed"` // included in Keys, under the name that another site reported
 	File    *keyFileUsage   `json:"file,omitempty"`
+	// MinIOFiles is set if MinIO's files remain. The counts omit deleted versions in those files.
+	MinIOFiles bool `json:"minioFiles,omitempty"`
 
 	rotations rotationTally
 }
@@ -167,6 +169,7 @@ func (s *keySession) collectKeyUsage(ctx context.Context, header http.Header) (*
 	defer progress.Finish()
 	err := s.scan(ctx, header, func(page *customerkey.UsagePage) error {
 		registry, file.Name = page.Registry, page.KeyName
+		report.MinIOFiles = report.MinIOFiles || page.MinIOFiles
 		for i := range page.Uses {
 			u := &page.Uses[i]
 			totals := byName[u.KeyName]
@@ -225,6 +228,9 @@ func (s *keySession) printKeyUsage(report *KeyUsageReport, file string) error {
 	if report.File != nil {
 		s.printKeyFileUsage(report.File, display.Printable(file))
 		return nil
+	}
+	if report.MinIOFiles {
+		fmt.Fprintln(s.out, minIOFilesMessage)
 	}
 	if !report.Unknown.isZero() {
 		fmt.Fprintf(s.out, "%s have no known key, and may need any key, even one that shows 0.\n", report.Unknown)

@@ -92,6 +92,11 @@ func (r *rescueFlags) printReport(w *display.Screen, report *rescue.Report, comp
 		fmt.Fprintf(w, "\nAlready saved by an earlier run: %s.\n", display.Plural(report.PreviouslyRecovered.Versions, "version"))
 	}
 	printRescueProblems(w, report.Problems)
+	if report.States[rescue.NotImported].Versions > 0 {
+		fmt.Fprintln(w, "\nThe versions that are \"elsewhere\" were not saved. After a takeover of MinIO's drives, their data is in MinIO's files, next to .holdfast. "+
+			"Keep these drives, and import them into another cluster with \"holdfast admin import source add NAME --drives DIR...\". "+
+			"The files lack all changes since the takeover, including deletions and key rotations.")
+	}
 	var drives []string
 	for _, d := range report.MissingDrives {
 		if d.Node != "" {

@@ -26,18 +26,24 @@ func (k *Registry) completeCheckpoint(ctx context.Context, b *object.BucketInfo,
 	return err
 }
 
-// isImportUnfinished reports whether an import is filling b, or will do so.
-func (k *Registry) isImportUnfinished(ctx context.Context, b *object.BucketInfo) (bool, error) {
+// reportImports sets page.Importing and page.MinIOFiles for the bucket b.
+func (k *Registry) reportImports(ctx context.Context, b *object.BucketInfo, page *customerkey.UsagePage) error {
 	_, started := b.Documents[importer.Setting]
-	buckets, err := k.importingBuckets(ctx)
-	return started || slices.Contains(buckets, b.Name), err
+	importing, withFiles, err := k.importedBuckets(ctx)
+	page.MinIOFiles = slices.Contains(withFiles, b.Name)
+	page.Importing = started || slices.Contains(importing, b.Name) || page.MinIOFiles && page.Checkpoint != nil
+	return err
 }
 
-func (k *Registry) importingBuckets(ctx context.Context) ([]string, error) {
-	if k.ImportingBuckets == nil {
-		return nil, nil
+// importedBuckets returns the results of ImportingBuckets and MinIOBuckets.
+func (k *Registry) importedBuckets(ctx context.Context) (importing, withFiles []string, err error) {
+	if k.ImportingBuckets != nil {
+		importing, err = k.ImportingBuckets(ctx)
 	}
-	return k.ImportingBuckets(ctx)
+	if k.MinIOBuckets != nil && err == nil {
+		withFiles, err = k.MinIOBuckets(ctx)
+	}
+	return importing, withFiles, err
 }
 
 // UnlistedBuckets returns the value of customerkey.HeaderUnlisted for a response to ListBuckets.
@@ -46,9 +52,12 @@ func (k *Registry) UnlistedBuckets(ctx context.Context, filtered bool) (string, 
 	if filtered {
 		return customerkey.UnlistedDenied, nil
 	}
-	buckets, err := k.importingBuckets(ctx)
-	if len(buckets) > 0 {
+	importing, withFiles, err := k.importedBuckets(ctx)
+	switch {
+	case len(importing) > 0:
 		return customerkey.UnlistedImporting, err
+	case len(withFiles) > 0:
+		return customerkey.UnlistedMinIO, err
 	}
 	return customerkey.UnlistedNone, err
 }

@@ -30,6 +30,8 @@ type Registry struct {
 	Sources func(context.Context) ([]*access.Source, error)
 	// ImportingBuckets returns the buckets of all unfinished imports.
 	ImportingBuckets func(context.Context) ([]string, error)
+	// MinIOBuckets returns the buckets of a takeover whose files have not been purged.
+	MinIOBuckets func(context.Context) ([]string, error)
 	// LastMetadataBackup returns the time of the newest metadata backups.
 	LastMetadataBackup func(context.Context) time.Time
 }
@@ -145,7 +147,7 @@ func (k *Registry) listUsage(ctx context.Context, r *Request, uploads bool) (any
 		Backups: r.Query.Has("backup-marker"), BackupMarker: r.Query.Get("backup-marker"),
 	})
 	if err == nil && !r.Query.Has("key-marker") {
-		page.Importing, err = k.isImportUnfinished(ctx, r.Bucket)
+		err = k.reportImports(ctx, r.Bucket, &page)
 	}
 	if err == nil && page.Checkpoint != nil {
 		err = k.completeCheckpoint(ctx, r.Bucket, page.Checkpoint)
