@@ -18,7 +18,7 @@ func TestReadRepairContinuesAfterClientDisconnects(t *testing.T) {
 		s.put("k", s.randomBytes(900_000), nil)
 		s.corruptBlock(0, 0)
 		s.corruptBlock(1, 0)
-		f, err := s.findVersion(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
+		f, err := s.findVersion(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, needBytes)
 		must(t, err)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()

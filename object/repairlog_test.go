@@ -15,7 +15,7 @@ import (
 func TestRepairLogsCorruptionSource(t *testing.T) {
 	s := newStore(t)
 	s.put("k", s.randomBytes(100_000), nil)
-	f, err := s.findVersion(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
+	f, err := s.findVersion(t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, needBytes)
 	must(t, err)
 	ref, err := shardRefForPart(f.manifest.Parts[0])
 	must(t, err)

@@ -35,7 +35,7 @@ type corruptShards map[int][]int
 // the original.
 func (s *testStore) corruptParts(corrupt corruptShards) (stillCorrupt func() corruptShards) {
 	s.t.Helper()
-	f, err := s.findVersion(s.t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, false)
+	f, err := s.findVersion(s.t.Context(), "b", "k", "", nil, &metapb.GetVersion{}, needBytes)
 	must(s.t, err)
 	refs, written := map[int]fanout.Ref{}, map[[2]int][]byte{}
 	block := func(ctx context.Context, part, shard int) []byte {
