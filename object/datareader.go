@@ -33,6 +33,9 @@ func (dr *dataReader) streamObject(ctx context.Context, version resolvedVersion,
 	if err := checkDataNotLost(version.manifest.Parts, off, n); err != nil {
 		return 0, err
 	}
+	if version.key != nil && version.Size == 0 {
+		return 0, verifyEmptyObject(version)
+	}
 	defer dr.readers.register(version.manifest.Parts)()
 	if p := version.newVerifyingWriter(off, n, w); p != nil {
 		w = p
@@ -62,6 +65,25 @@ func (dr *dataReader) streamObject(ctx context.Context, version resolvedVersion,
 		return out.n, kind.New(kind.Corrupt, "the total size of the parts of %q is less than the object size", version.Key)
 	}
 	return out.n, nil
+}
+
+// verifyEmptyObject authenticates the parts of an encrypted object of size 0. A read needs none of
+// their bytes, so a forged record could otherwise present any object as empty.
+func verifyEmptyObject(version resolvedVersion) error {
+	if parts := version.manifest.Parts; len(parts) == 0 || totalPartSize(parts) != 0 {
+		return kind.New(kind.Corrupt, "the parts of %q do not match the object size", version.Key)
+	}
+	for _, p := range version.manifest.Parts {
+		k, stream, err := unwrapDataKey(version.key, p)
+		if err == nil { // an empty part is always inline
+			err = streamInline(k, stream, p, 0, 0, io.Discard)
+		}
+		k.Zero()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // streamPart writes bytes [off, off+n) of a part to w. If it finds corrupt shards, it appends the
