@@ -44,6 +44,10 @@ type Adoption struct {
 	// Sealed, if set, provides an SSE-C version as ciphertext. It replaces Checksum, SSE, Customer
 	// and Parts.
 	Sealed *SealedData
+	// MinIO, if set, means that Parts provide MinIO's SSE-C ciphertext, including its package
+	// headers, under the original part numbers. Size is still the size of the plaintext. VerifyETag,
+	// Checksum and SSE are ignored, and Customer is optional. An invalid header is kind.Corrupt.
+	MinIO *MinIOSealed
 	Attributes
 	// Origin, if set, identifies the store that still holds the data. Parts must then be empty, and
 	// FillData copies the data later.
@@ -63,6 +67,10 @@ type Adoption struct {
 func (e *Engine) newAdoptionEnvelope(ctx context.Context, t target, a *Adoption) (*seal.ObjectKey, *metapb.Envelope, error) {
 	if a.Sealed != nil {
 		envelope, err := e.admitEnvelope(ctx, t, a)
+		return nil, envelope, err
+	}
+	if a.MinIO != nil {
+		envelope, err := e.newMinIOEnvelope(ctx, t, a)
 		return nil, envelope, err
 	}
 	return e.newEnvelope(ctx, encryptionSpec{customer: a.Customer, sse: a.SSE}, t, a.ID)
@@ -158,7 +166,10 @@ func (e *Engine) newBackdatedCommand(t target, a *Adoption) (cmd *metapb.Command
 // requiredLevel returns the protocol level that the adoption's commands require. It assumes that
 // the cluster is at level release.Replication or higher.
 func (a *Adoption) requiredLevel() release.Level {
-	if a.Sealed != nil {
+	switch {
+	case a.MinIO != nil, a.Sealed != nil && a.Sealed.Envelope.IsMinIO():
+		return release.MinIOCiphertext
+	case a.Sealed != nil:
 		return release.CiphertextReplication
 	}
 	return release.Replication
@@ -183,6 +194,9 @@ func (e *Engine) adoptSinglePart(ctx context.Context, t target, a *Adoption, con
 	}
 	if len(a.Parts) != 1 {
 		return kind.New(kind.InvalidArgument, "object: a non-multipart object must have exactly 1 part, got %d", len(a.Parts))
+	}
+	if a.MinIO != nil {
+		return e.adoptMinIOObject(ctx, t, a, cond)
 	}
 	var want []byte
 	if a.VerifyETag {
@@ -294,7 +308,7 @@ func (e *Engine) copyPartsAndComplete(ctx context.Context, t target, a *Adoption
 	if err != nil {
 		return err
 	}
-	if whole := md5.Sum(slices.Concat(sums...)); a.VerifyETag && a.ETag != fmt.Sprintf("%x-%d", whole, len(parts)) { //nolint:gosec // see the import
+	if whole := md5.Sum(slices.Concat(sums...)); a.VerifyETag && a.MinIO == nil && a.ETag != fmt.Sprintf("%x-%d", whole, len(parts)) { //nolint:gosec // see the import
 		return kind.New(kind.BadDigest, "object: ETag mismatch: computed %x-%d, source reports %q", whole, len(parts), a.ETag)
 	}
 	return e.completeAdoptionUpload(ctx, t, a, u, parts, key, cond)
@@ -316,7 +330,7 @@ func (e *Engine) createAdoptionUpload(ctx context.Context, t target, a *Adoption
 		Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Tags: a.Tags,
 		Retention: a.Retention.toProto(), LegalHold: a.LegalHold, HoldReleased: a.HoldReleased, Owner: a.Owner, Acl: a.ACL,
 	}
-	if source := e.adoptedChecksum(a); source != nil {
+	if source := e.adoptedChecksum(a); source != nil && a.MinIO == nil {
 		u.ChecksumAlgorithm, u.ChecksumType = source.Algorithm, source.Type
 	}
 	t.admission = a.keyAdmission(nil)
@@ -357,6 +371,9 @@ func (e *Engine) verifyAdoptedParts(a *Adoption, u *metapb.Upload, parts []*meta
 	if size := totalPartSize(parts); size != a.Size {
 		return nil, sourceSizeMismatchError(size, a.Size)
 	}
+	if a.MinIO != nil { // a checksum of the plaintext cannot be computed without the key
+		return nil, nil
+	}
 	r := &CompleteRequest{Parts: make([]CompletePart, len(parts))}
 	if u.ChecksumAlgorithm != metapb.Checksum_NONE { // see adoptedChecksum
 		r.Checksum = a.Checksum
@@ -385,7 +402,11 @@ func (e *Engine) adoptAllParts(ctx context.Context, t target, a *Adoption, u *me
 			break
 		}
 		g.Go(func() (err error) {
-			parts[i], sums[i], err = e.adoptPart(groupCtx, t, &a.Parts[i], u, key)
+			if a.MinIO == nil {
+				parts[i], sums[i], err = e.adoptPart(groupCtx, t, &a.Parts[i], u, key)
+			} else if parts[i], err = e.storeMinIOPart(groupCtx, t, a, &a.Parts[i], u.Envelope); err == nil {
+				err = e.commitPart(groupCtx, t, u, parts[i])
+			}
 			return err
 		})
 	}

@@ -1,6 +1,7 @@
 package object
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"io"
@@ -42,11 +43,14 @@ func (e *Engine) OpenSealed(ctx context.Context, bucket, key, version string) (*
 		return nil, kind.New(kind.InvalidRequest, "the version does not use SSE-C")
 	}
 	v := &SealedVersion{Info: infoFromManifest(t, m), Records: m.Parts, engine: e, target: t}
-	binding := t.kmsLocation(v.Identity).Binding
-	if err := e.cfg.BindingKey.Verify(ciphertext.Envelope(m.Envelope), binding); err != nil {
-		return nil, kind.New(kind.Corrupt, "the encryption envelope of %q does not match the object", key)
+	binder, err := e.verifyEnvelope(t, m)
+	if err == nil {
+		err = ciphertext.VerifyParts(binder, m.Parts)
 	}
-	v.Descriptor, err = ciphertext.Describe(m, binding)
+	if err != nil {
+		return nil, err
+	}
+	v.Descriptor, err = ciphertext.Describe(m, t.kmsLocation(v.Identity).Binding)
 	return v, err
 }
 
@@ -69,17 +73,25 @@ func (v *SealedVersion) WriteFrames(ctx context.Context, w io.Writer, skipped, c
 	}
 	defer e.reader.readers.register(parts)()
 	for i, p := range parts {
+		verified := v.Records[skipped+i]
 		if p.Size == 0 { // a ranged query may omit the details of an empty part
-			p = v.Records[skipped+i]
+			p = verified
 		}
-		// Read the ciphertext as if it were the data of an unencrypted part.
-		raw := proto.CloneOf(p)
-		raw.Size = uint64(seal.SealedLen(int64(p.Size)))
-		if err := ciphertext.WriteFrame(w, p, func(w io.Writer) error { return e.reader.streamCiphertext(ctx, raw, w) }); err != nil {
+		if !bytes.Equal(p.StreamId, verified.StreamId) {
+			return kind.New(kind.Unavailable, "part %d of %q was replaced during the transfer", p.Number, v.Key)
+		}
+		if err := ciphertext.WriteFrame(w, verified, func(w io.Writer) error { return e.reader.streamCiphertext(ctx, asUnencrypted(p), w) }); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// asUnencrypted returns a copy of the encrypted part p whose data is the ciphertext.
+func asUnencrypted(p *metapb.Part) *metapb.Part {
+	raw := proto.CloneOf(p)
+	raw.Size = uint64(seal.SealedLen(int64(p.Size)))
+	return raw
 }
 
 // streamCiphertext writes the stored bytes of a part to w. Neither this cluster nor the receiver

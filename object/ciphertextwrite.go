@@ -57,7 +57,13 @@ func (e *Engine) RestoreSealed(ctx context.Context, a *Adoption) (missingPart in
 // matchesManifest reports whether m stores the ciphertext that d describes. Comparing version IDs
 // is not enough, because an import that has the client's key re-encrypts the data.
 func (d *SealedData) matchesManifest(m *metapb.Manifest) bool {
-	return isSSEC(m.Envelope) && len(m.Parts) > 0 && bytes.Equal(m.Parts[0].StreamId, d.Stream)
+	return d.matchesEnvelope(m.Envelope) && len(m.Parts) > 0 && bytes.Equal(m.Parts[0].StreamId, d.Stream)
+}
+
+// matchesEnvelope reports whether env and the envelope of d can hold the same object key: both must
+// be native SSE-C envelopes, or both must stem from the same MinIO object.
+func (d *SealedData) matchesEnvelope(env *metapb.Envelope) bool {
+	return isSSEC(env) && bytes.Equal(env.MinioIv, d.Envelope.MinIOIV)
 }
 
 func errCiphertextMismatch() error {
@@ -85,9 +91,9 @@ func (e *Engine) acceptSealed(ctx context.Context, t target, a *Adoption) (missi
 // any data is received.
 func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*metapb.Envelope, error) {
 	d := a.Sealed
-	if level, err := e.catalog.awaitLevel(ctx, release.CiphertextReplication); err != nil {
+	if level, err := e.catalog.awaitLevel(ctx, a.requiredLevel()); err != nil {
 		return nil, err
-	} else if level < release.CiphertextReplication {
+	} else if level < a.requiredLevel() {
 		return nil, kind.New(kind.InvalidRequest, `The destination cannot accept SSE-C versions until its upgrade is finished. Run "holdfast admin upgrade finish" there`)
 	}
 	if d.Version != a.ID || d.Size != a.Size || d.ETag != a.ETag {
@@ -100,8 +106,8 @@ func (e *Engine) admitEnvelope(ctx context.Context, t target, a *Adoption) (*met
 	if err != nil {
 		return nil, err
 	}
-	env := &metapb.Envelope{Version: bound.Version, Salt: bound.Salt, WrappedKey: bound.WrappedKey, Commitment: bound.Commitment,
-		OriginBucket: bound.OriginBucket, BindingTag: bound.BindingTag, RewrappedMs: d.RewrappedMs}
+	env := ciphertext.StoredEnvelope(bound)
+	env.RewrappedMs = d.RewrappedMs
 	t.admission = a.keyAdmission(nil)
 	return env, e.admitReplicaKey(ctx, t, d.KeyName, env)
 }
@@ -119,7 +125,7 @@ func (e *Engine) adoptSealed(ctx context.Context, t target, a *Adoption, cond *m
 		return err
 	}
 	var stored []storedPart
-	parts, err := e.writer.storeFrames(ctx, t, a.Sealed, nil, func(s storedPart) error { stored = append(stored, s); return nil })
+	parts, err := e.writer.storeFrames(ctx, t, a.Sealed, e.partBinder(t, a.ID, envelope), nil, func(s storedPart) error { stored = append(stored, s); return nil })
 	if err == nil {
 		err = a.Sealed.checkComplete(parts)
 	}
@@ -140,7 +146,7 @@ func (d *SealedData) checkComplete(parts []*metapb.Part) error {
 
 // storeFrames stores each part in d.Body and calls commit for it. The parts argument holds the
 // parts stored earlier, and storeFrames returns it with the new parts appended.
-func (dw *dataWriter) storeFrames(ctx context.Context, t target, d *SealedData, parts []*metapb.Part, commit func(storedPart) error) ([]*metapb.Part, error) {
+func (dw *dataWriter) storeFrames(ctx context.Context, t target, d *SealedData, binder *seal.PartBinder, parts []*metapb.Part, commit func(storedPart) error) ([]*metapb.Part, error) {
 	for d.Body != nil {
 		p, stream, err := ciphertext.ReadFrame(d.Body)
 		switch n := len(parts); {
@@ -150,6 +156,9 @@ func (dw *dataWriter) storeFrames(ctx context.Context, t target, d *SealedData, 
 			return nil, classifyBodyError(err)
 		case n == d.Parts, n == 0 && !bytes.Equal(p.StreamId, d.Stream), n > 0 && p.Number <= parts[n-1].Number:
 			return nil, kind.New(kind.BadDigest, "unexpected part %d in SSE-C transfer", p.Number)
+		}
+		if p.WrappedKey, err = binder.Bind(ciphertext.Part(p)); err != nil {
+			return nil, kind.New(kind.BadDigest, "invalid key record in SSE-C transfer: %v", err)
 		}
 		s, err := dw.storeFrame(ctx, t, p, stream)
 		if err == nil {
@@ -181,7 +190,7 @@ func (dw *dataWriter) storeFrame(ctx context.Context, t target, p *metapb.Part, 
 
 // storeUploadFrames is like storeFrames, but adds the parts to upload u.
 func (e *Engine) storeUploadFrames(ctx context.Context, t target, d *SealedData, u *metapb.Upload, parts []*metapb.Part) ([]*metapb.Part, error) {
-	return e.writer.storeFrames(ctx, t, d, parts, func(s storedPart) error {
+	return e.writer.storeFrames(ctx, t, d, e.partBinder(t, d.Version, u.Envelope), parts, func(s storedPart) error {
 		if err := e.writer.keepOrDiscard(ctx, nil, s); err != nil {
 			return err
 		}
@@ -205,7 +214,7 @@ func (e *Engine) acceptSealedParts(ctx context.Context, t target, a *Adoption, e
 		return 1, nil
 	// The key was rotated or named since the upload started. The version must never be created with
 	// the old envelope, because a lock would then prevent its replacement.
-	case !isSSEC(u.Envelope) || isNewerEnvelope(envelope, u.Envelope) || u.Envelope.KeyName == "" && envelope.KeyName != "",
+	case !d.matchesEnvelope(u.Envelope) || isNewerEnvelope(envelope, u.Envelope) || u.Envelope.KeyName == "" && envelope.KeyName != "",
 		len(parts) > 0 && !bytes.Equal(parts[0].StreamId, d.Stream):
 		return 1, e.abortReplicaUpload(ctx, t, u)
 	case len(parts) == d.Skipped:

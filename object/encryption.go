@@ -7,6 +7,7 @@ import (
 
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
+	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 	"holdfast/seal/kms"
@@ -74,7 +75,9 @@ func (e *Engine) wrapObjectKey(ctx context.Context, key *seal.ObjectKey, spec en
 	if err != nil {
 		return nil, err
 	}
-	return &metapb.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment, KeyName: name}, nil
+	stored := ciphertext.StoredEnvelope(env)
+	stored.KeyName = name
+	return stored, nil
 }
 
 func errSSENotConfigured() error {
@@ -101,7 +104,7 @@ func (e *Engine) unwrapObjectKey(ctx context.Context, env *metapb.Envelope, cust
 	if managed {
 		return e.unwrapManagedKey(ctx, env, t, v)
 	}
-	return e.unwrapCustomerEnvelope(env, customerKey, t.kmsLocation(v).Binding)
+	return e.cfg.BindingKey.Unwrap(ciphertext.Envelope(env), customerKey, t.kmsLocation(v).Binding)
 }
 
 func errSSECNotApplicable() error {

@@ -5,6 +5,7 @@ import (
 
 	"holdfast/bucket/customerkey"
 	"holdfast/internal/kind"
+	"holdfast/internal/release"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
@@ -79,6 +80,9 @@ func (e *Engine) admitCommand(ctx context.Context, t target, cmd *metapb.Command
 	}
 	if !isSSEC(env) {
 		return nil
+	}
+	if len(env.MinioIv) > 0 {
+		cmd.Needs = max(cmd.Needs, uint32(release.MinIOCiphertext))
 	}
 	revision, err := e.admitKey(ctx, t, env)
 	cmd.KeyRevision = revision

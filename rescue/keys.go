@@ -160,9 +160,15 @@ func (k *keyUnwrapper) unwrapKey(ctx context.Context, v *version) error {
 	}
 	// SSE-C objects must be recoverable without the cluster secret. Without the secret, the bucket
 	// of a replicated version cannot be authenticated, but its object key and version ID still are.
+	// For a version from MinIO, neither can the part records, nor the version ID before a rotation.
 	stored := ciphertext.Envelope(env)
 	if k.binding != nil && k.binding.Verify(stored, binding) != nil {
 		return errMoved
+	}
+	if k.binding != nil {
+		if err := ciphertext.VerifyParts(k.binding.Parts(stored, binding), v.manifest.Parts); err != nil {
+			return err
+		}
 	}
 	original, origin, err := stored.Original(binding)
 	if err != nil {

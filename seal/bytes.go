@@ -40,9 +40,8 @@ func OpenBytes(k *DataKey, streamID [16]byte, ciphertext []byte) ([]byte, error)
 	out := make([]byte, 0, size)
 	for n := int64(0); n <= c.last; n++ {
 		want := c.plainLen(n) + Overhead
-		c.setNonce(n)
 		buffer.RaceRead(ciphertext[:want])
-		if out, err = c.gcm.Open(out, c.nonce[:], ciphertext[:want], c.aad[:]); err != nil {
+		if out, err = c.appendPlaintext(out, n, ciphertext[:want]); err != nil {
 			return nil, kind.New(kind.Corrupt, "seal: chunk %d failed authentication", n)
 		}
 		ciphertext = ciphertext[want:]

@@ -59,6 +59,9 @@ func (k *ObjectKey) OpenDataKey(wrapped []byte, part uint32, streamID [16]byte) 
 	if err != nil {
 		return nil, err
 	}
+	if origin := (*k.p).minio; origin != nil {
+		return origin.openDataKey(object, wrapped, part, streamID)
+	}
 	if len(wrapped) > 0 && wrapped[0] != FormatVersion {
 		return nil, fmt.Errorf("%w: data key version %d", ErrFormat, wrapped[0])
 	}

@@ -48,16 +48,23 @@ type Envelope struct {
 	Salt       []byte
 	WrappedKey []byte
 	Commitment []byte
-	// OriginBucket and BindingTag are set only if Version is ReboundVersion.
+	// OriginBucket and BindingTag are set by BindingKey.Rebind.
 	OriginBucket, BindingTag []byte
+	// MinIOIV is set only if IsMinIO returns true, and MinIOBucket only if Version is MinIOVersion.
+	MinIOIV     []byte
+	MinIOBucket string
 }
 
-// Validate checks the format version and the field lengths of a version 1 envelope.
+// Validate checks the format version and the field lengths of an envelope that is not rebound.
 func (e Envelope) Validate() error {
-	if e.Version != EnvelopeVersion {
+	switch {
+	case e.Version == MinIOVersion:
+		return e.validateMinIO()
+	case e.Version != EnvelopeVersion && e.Version != RotatedMinIOVersion:
 		return fmt.Errorf("%w: envelope version %d", ErrFormat, e.Version)
-	}
-	if len(e.Salt) != saltSize || len(e.WrappedKey) != wrappedSize || len(e.Commitment) != commitmentSize {
+	case e.MinIOBucket != "", e.IsMinIO() && len(e.MinIOIV) != saltSize, !e.IsMinIO() && len(e.MinIOIV) > 0:
+		return kind.New(kind.Corrupt, "seal: envelope of version %d has invalid MinIO fields", e.Version)
+	case len(e.Salt) != saltSize || len(e.WrappedKey) != wrappedSize || len(e.Commitment) != commitmentSize:
 		return kind.New(kind.Corrupt, "seal: envelope has invalid field lengths: salt %d, wrapped key %d, commitment %d",
 			len(e.Salt), len(e.WrappedKey), len(e.Commitment))
 	}
@@ -96,29 +103,38 @@ func (k *ObjectKey) Wrap(customerKey *CustomerKey, b Binding, rand io.Reader) (E
 	if err != nil {
 		return Envelope{}, err
 	}
-	salt, nonce := fresh[:saltSize:saltSize], fresh[saltSize:]
-	aead, commitment, err := customerKey.deriveWrappingKey(salt, b)
+	e, nonce := Envelope{Version: EnvelopeVersion, Salt: fresh[:saltSize:saltSize]}, fresh[saltSize:]
+	if origin := (*k.p).minio; origin != nil {
+		e.Version, e.MinIOIV = RotatedMinIOVersion, origin.iv
+	}
+	aead, commitment, err := customerKey.deriveWrappingKey(e, b)
 	if err != nil {
 		return Envelope{}, err
 	}
 	wrapped := make([]byte, nonceSize, wrappedSize)
 	copy(wrapped, nonce)
-	return Envelope{
-		Version:    EnvelopeVersion,
-		Salt:       salt,
-		WrappedKey: aead.Seal(wrapped, nonce, object, []byte(domainCustomer)),
-		Commitment: commitment,
-	}, nil
+	e.WrappedKey, e.Commitment = aead.Seal(wrapped, nonce, object, []byte(domainCustomer)), commitment
+	return e, nil
 }
 
 // Unwrap decrypts the object key in an envelope. It first checks the key commitment, and returns
 // kind.SSECWrongKey if the customer key or the binding is wrong. If the commitment matches but the
 // wrapped key was modified, it returns kind.Corrupt.
+//
+// Neither Unwrap nor the key that it returns checks any tag of the binding key. Use
+// BindingKey.Unwrap wherever that key is available.
 func Unwrap(e Envelope, customerKey *CustomerKey, b Binding) (*ObjectKey, error) {
 	if err := e.Validate(); err != nil {
 		return nil, err
 	}
-	aead, commitment, err := customerKey.deriveWrappingKey(e.Salt, b)
+	if e.Version == MinIOVersion {
+		object, err := UnsealMinIOKey(customerKey, e.Salt, e.WrappedKey, e.MinIOBucket, b.Key)
+		if err != nil {
+			return nil, err
+		}
+		return e.newObjectKey(object[:]), nil
+	}
+	aead, commitment, err := customerKey.deriveWrappingKey(e, b)
 	if err != nil {
 		return nil, err
 	}
@@ -129,17 +145,30 @@ func Unwrap(e Envelope, customerKey *CustomerKey, b Binding) (*ObjectKey, error)
 	if err != nil {
 		return nil, kind.New(kind.Corrupt, "seal: wrapped object key is corrupt")
 	}
-	return &ObjectKey{newRedactedKey(object)}, nil
+	return e.newObjectKey(object), nil
+}
+
+// newObjectKey returns the key that was decrypted from e, and zeroes object.
+func (e Envelope) newObjectKey(object []byte) *ObjectKey {
+	k := &ObjectKey{newRedactedKey(object)}
+	if e.IsMinIO() {
+		(*k.p).minio = &minioOrigin{iv: e.MinIOIV}
+	}
+	return k
 }
 
 // deriveWrappingKey derives the wrapping key and the key commitment. Both come from a single HKDF
 // call, so a matching commitment proves that the wrapping key is correct.
-func (c *CustomerKey) deriveWrappingKey(salt []byte, b Binding) (cipher.AEAD, []byte, error) {
+func (c *CustomerKey) deriveWrappingKey(e Envelope, b Binding) (cipher.AEAD, []byte, error) {
 	s, err := c.material()
 	if err != nil {
 		return nil, nil, err
 	}
-	okm, err := hkdf.Key(sha256.New, s.b[:], salt, b.hkdfInfo(domainCustomer), KeySize+commitmentSize)
+	info := b.hkdfInfo(domainCustomer)
+	if e.IsMinIO() { // a separate domain, so that a native envelope cannot be relabeled
+		info = hkdfInfo(domainMinIO, b.Bucket[:], []byte(b.Key), b.Version[:], e.MinIOIV)
+	}
+	okm, err := hkdf.Key(sha256.New, s.b[:], e.Salt, info, KeySize+commitmentSize)
 	if err != nil {
 		return nil, nil, fmt.Errorf("seal: derive key: %w", err)
 	}

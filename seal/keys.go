@@ -30,6 +30,9 @@ type keyMaterial struct {
 
 	stream [16]byte    // DataKey only; the stream it may seal
 	unused atomic.Bool // DataKey only; true until it has sealed
+
+	minio *minioOrigin // ObjectKey only; set if MinIO generated the key
+	dare  *minioStream // DataKey only; set if MinIO encrypted the stream
 }
 
 // redactedKey is embedded in every key type. It holds the key material, and its formatting and

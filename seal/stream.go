@@ -79,7 +79,8 @@ func Locate(off, n, size int64) (cipherOff, cipherLen, firstChunk, skip int64) {
 
 // chunkCipher seals and opens the chunks of one stream in place, without allocating.
 type chunkCipher struct {
-	gcm   cipher.AEAD
+	aead  cipher.AEAD
+	dare  *minioStream    // set if MinIO encrypted the stream, which then can only be opened
 	nonce [nonceSize]byte // 11-byte counter | 1 if final
 	aad   [1 + 16]byte    // format version | stream
 	last  int64           // index of the final chunk
@@ -98,11 +99,15 @@ func newChunkCipher(k *DataKey, streamID [16]byte, size int64) (*chunkCipher, er
 	if err != nil {
 		return nil, err
 	}
-	gcm, err := deriveAEAD(key, hkdfInfo(domainStream, streamID[:]))
+	c := &chunkCipher{dare: (*k.p).dare, last: lastChunk(size)}
+	if c.dare == nil {
+		c.aead, err = deriveAEAD(key, hkdfInfo(domainStream, streamID[:]))
+	} else if err = c.dare.checkSize(size); err == nil {
+		c.aead, err = c.dare.newAEAD(key)
+	}
 	if err != nil {
 		return nil, err
 	}
-	c := &chunkCipher{gcm: gcm, last: lastChunk(size)}
 	c.tail = int(size - c.last*ChunkSize)
 	c.aad[0] = FormatVersion
 	copy(c.aad[1:], streamID[:])
@@ -130,17 +135,32 @@ func (c *chunkCipher) setNonce(n int64) {
 func (c *chunkCipher) seal(n int64, p []byte) {
 	c.setNonce(n)
 	buffer.RaceWrite(p)
-	c.gcm.Seal(p[:0], c.nonce[:], p[:len(p)-Overhead], c.aad[:])
+	c.aead.Seal(p[:0], c.nonce[:], p[:len(p)-Overhead], c.aad[:])
 }
 
 // open decrypts chunk n in place. If authentication fails, it clears p and returns an error.
 func (c *chunkCipher) open(n int64, p []byte) ([]byte, error) {
-	c.setNonce(n)
 	buffer.RaceWrite(p)
-	plain, err := c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])
+	plain, err := c.appendPlaintext(p[:0], n, p)
 	if err != nil {
 		clear(p)
 		return nil, kind.New(kind.Corrupt, "seal: chunk %d failed authentication", n)
 	}
 	return plain, nil
+}
+
+// appendPlaintext authenticates chunk n, and appends its plaintext to dst.
+func (c *chunkCipher) appendPlaintext(dst []byte, n int64, chunk []byte) ([]byte, error) {
+	switch {
+	case c.dare == nil:
+		c.setNonce(n)
+		return c.aead.Open(dst, c.nonce[:], chunk, c.aad[:])
+	case c.dare.size == 0: // only the tag of the part record authenticates an empty stream
+		return dst, checkEmptyMinIOChunk(chunk)
+	}
+	h := c.dare.header(n, c.dare.size)
+	binary.LittleEndian.PutUint32(h[12:], binary.LittleEndian.Uint32(h[12:])^uint32(n))
+	copy(c.aad[:], h[:4])
+	copy(c.nonce[:], h[4:])
+	return c.aead.Open(dst, c.nonce[:], chunk, c.aad[:4])
 }

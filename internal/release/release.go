@@ -147,6 +147,9 @@ const (
 	// DirectoryUUIDs is the level at which the users and groups of an LDAP directory are identified by
 	// their UUIDs.
 	DirectoryUUIDs Level = 6
+	// MinIOCiphertext is the level at which SSE-C objects that MinIO encrypted can be stored without
+	// their keys.
+	MinIOCiphertext Level = 6
 	// Histories is the level at which Raft terms are random and groups store their lineage, so that
 	// copies of a cluster can be distinguished.
 	Histories Level = 6

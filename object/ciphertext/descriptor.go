@@ -30,7 +30,6 @@ const (
 )
 
 const (
-	format = 1
 	// maxParts and maxPartSize are S3's limits for multipart uploads.
 	maxParts    = 10_000
 	maxPartSize = 5 << 30
@@ -60,12 +59,14 @@ type Descriptor struct {
 }
 
 type descriptorJSON struct {
-	Format      int    `json:"format"`
+	Format      uint32 `json:"format"`
 	Version     string `json:"version"`
 	Bucket      string `json:"bucket"`
 	Salt        []byte `json:"salt"`
 	WrappedKey  []byte `json:"wrapped_key"`
 	Commitment  []byte `json:"commitment"`
+	MinIOIV     []byte `json:"minio_iv,omitempty"`
+	MinIOBucket string `json:"minio_bucket,omitempty"`
 	RewrappedMs int64  `json:"rewrapped_ms,omitempty"`
 	KeyName     string `json:"key_name,omitempty"`
 	Stream      []byte `json:"stream"`
@@ -80,7 +81,13 @@ type descriptorJSON struct {
 // Envelope converts a stored SSE-C envelope to the form that package seal uses.
 func Envelope(env *metapb.Envelope) seal.Envelope {
 	return seal.Envelope{Version: env.Version, Salt: env.Salt, WrappedKey: env.WrappedKey, Commitment: env.Commitment,
-		OriginBucket: env.OriginBucket, BindingTag: env.BindingTag}
+		OriginBucket: env.OriginBucket, BindingTag: env.BindingTag, MinIOIV: env.MinioIv, MinIOBucket: env.MinioBucket}
+}
+
+// StoredEnvelope is the inverse of Envelope.
+func StoredEnvelope(e seal.Envelope) *metapb.Envelope {
+	return &metapb.Envelope{Version: e.Version, Salt: e.Salt, WrappedKey: e.WrappedKey, Commitment: e.Commitment,
+		OriginBucket: e.OriginBucket, BindingTag: e.BindingTag, MinioIv: e.MinIOIV, MinioBucket: e.MinIOBucket}
 }
 
 // Describe returns the descriptor of the SSE-C version with manifest m and binding b. The manifest
@@ -107,8 +114,9 @@ func (d *Descriptor) MarshalJSON() ([]byte, error) {
 		return nil, err
 	}
 	return json.Marshal(descriptorJSON{
-		Format: format, Version: d.Version.String(), Bucket: d.Bucket.String(),
+		Format: d.Envelope.Version, Version: d.Version.String(), Bucket: d.Bucket.String(),
 		Salt: d.Envelope.Salt, WrappedKey: d.Envelope.WrappedKey, Commitment: d.Envelope.Commitment,
+		MinIOIV: d.Envelope.MinIOIV, MinIOBucket: d.Envelope.MinIOBucket,
 		RewrappedMs: d.RewrappedMs, KeyName: d.KeyName, Stream: d.Stream, ETag: d.ETag, Size: d.Size,
 		Checksum: checksum, Multipart: d.Multipart, Parts: d.Parts, Skipped: d.Skipped,
 	})
@@ -122,7 +130,8 @@ func (d *Descriptor) UnmarshalJSON(text []byte) error {
 		return errInvalid("malformed JSON")
 	}
 	*d = Descriptor{
-		Envelope:    seal.Envelope{Version: seal.EnvelopeVersion, Salt: j.Salt, WrappedKey: j.WrappedKey, Commitment: j.Commitment},
+		Envelope: seal.Envelope{Version: j.Format, Salt: j.Salt, WrappedKey: j.WrappedKey, Commitment: j.Commitment,
+			MinIOIV: j.MinIOIV, MinIOBucket: j.MinIOBucket},
 		RewrappedMs: j.RewrappedMs, KeyName: j.KeyName, Stream: j.Stream, ETag: j.ETag, Size: j.Size,
 		Multipart: j.Multipart, Parts: j.Parts, Skipped: j.Skipped,
 	}
@@ -130,11 +139,12 @@ func (d *Descriptor) UnmarshalJSON(text []byte) error {
 	d.Version, versionErr = id.Parse[id.Version](j.Version)
 	d.Bucket, bucketErr = id.Parse[id.Bucket](j.Bucket)
 	switch {
-	case j.Format != format:
+	case j.Format != seal.EnvelopeVersion && !d.Envelope.IsMinIO():
 		return errInvalid("unknown format %d", j.Format)
 	case versionErr != nil || bucketErr != nil || len(d.Stream) != id.Size:
 		return errInvalid("malformed version, bucket or stream ID")
-	case d.Envelope.Validate() != nil || d.RewrappedMs < 0:
+	case d.Envelope.Validate() != nil || d.RewrappedMs < 0,
+		j.Format == seal.MinIOVersion && d.RewrappedMs > 0: // no rotation results in MinIO's envelope
 		return errInvalid("malformed envelope")
 	case d.ETag == "" || strings.ContainsFunc(d.ETag, func(c rune) bool { return c <= ' ' || c > '~' || c == '"' }):
 		return errInvalid("malformed ETag")

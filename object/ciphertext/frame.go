@@ -35,6 +35,22 @@ func partRecord(p *metapb.Part) *metapb.Part {
 	return &metapb.Part{Number: p.Number, Size: p.Size, WrappedKey: p.WrappedKey, StreamId: p.StreamId, Checksum: p.Checksum}
 }
 
+// Part converts a stored part to the form that package seal uses.
+func Part(p *metapb.Part) seal.Part {
+	return seal.Part{Record: p.WrappedKey, Number: p.Number, StreamID: p.StreamId, Size: int64(p.Size)}
+}
+
+// VerifyParts checks the key records of the given parts. A sender must call it, because the receiver
+// authenticates the records that it receives with its own binding key.
+func VerifyParts(binder *seal.PartBinder, parts []*metapb.Part) error {
+	for _, p := range parts {
+		if err := binder.Verify(Part(p)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // BodySize returns the total size of the frames of the given parts.
 func BodySize(parts []*metapb.Part) (size int64) {
 	for _, p := range parts {
@@ -77,6 +93,7 @@ func WriteFrame(w io.Writer, p *metapb.Part, writeStream func(io.Writer) error) 
 // ReadFrame reads the start of the next frame, and returns the part's record and a reader of its
 // ciphertext. That reader returns io.EOF only if the CRC matches, and kind.BadDigest otherwise. It
 // must be read to the end before the next call. ReadFrame returns io.EOF after the last frame.
+// The caller must pass the part to seal.PartBinder.Bind before it stores the part.
 func ReadFrame(body io.Reader) (*metapb.Part, io.Reader, error) {
 	crc := metapb.Checksum_CRC64NVME.NewHash()
 	in := io.TeeReader(body, crc)
@@ -90,7 +107,8 @@ func ReadFrame(body io.Reader) (*metapb.Part, io.Reader, error) {
 	}
 	p := new(metapb.Part)
 	if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(record, p) != nil || p.Number < 1 || p.Number > maxParts ||
-		p.Size > maxPartSize || len(p.WrappedKey) != wrappedKeySize || len(p.StreamId) != id.Size || !isValidChecksum(p.Checksum) {
+		p.Size > maxPartSize || len(p.WrappedKey) != wrappedKeySize && !seal.IsMinIORecord(p.WrappedKey) ||
+		len(p.StreamId) != id.Size || !isValidChecksum(p.Checksum) {
 		return nil, nil, kind.New(kind.BadDigest, "malformed part record in SSE-C transfer")
 	}
 	return partRecord(p), &streamReader{body: body, crc: crc, number: p.Number, remaining: seal.SealedLen(int64(p.Size))}, nil

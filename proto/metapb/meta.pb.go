@@ -789,18 +789,20 @@ func (x *Checksum) GetCrc64Nvme() []byte {
 // Envelope holds the object key, wrapped under a customer key or a KMS data key. See package seal
 // for the format.
 type Envelope struct {
-	state      protoimpl.MessageState `protogen:"open.v1"`
-	Version    uint32                 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`                        // 1 = SSE-C, 2 = managed, 3 = SSE-C from another bucket
-	Salt       []byte                 `protobuf:"bytes,2,opt,name=salt,proto3" json:"salt,omitempty"`                               // 32 bytes
-	WrappedKey []byte                 `protobuf:"bytes,3,opt,name=wrapped_key,json=wrappedKey,proto3" json:"wrapped_key,omitempty"` // nonce | ciphertext | tag
-	Commitment []byte                 `protobuf:"bytes,4,opt,name=commitment,proto3" json:"commitment,omitempty"`                   // 32 bytes, key-commitment tag
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// 1 = SSE-C, 2 = managed, 3 = SSE-C from another bucket, 4 = SSE-C from MinIO, 5 = the same after
+	// a key rotation.
+	Version    uint32 `protobuf:"varint,1,opt,name=version,proto3" json:"version,omitempty"`
+	Salt       []byte `protobuf:"bytes,2,opt,name=salt,proto3" json:"salt,omitempty"`                               // 32 bytes
+	WrappedKey []byte `protobuf:"bytes,3,opt,name=wrapped_key,json=wrappedKey,proto3" json:"wrapped_key,omitempty"` // nonce | ciphertext | tag
+	Commitment []byte `protobuf:"bytes,4,opt,name=commitment,proto3" json:"commitment,omitempty"`                   // 32 bytes, key-commitment tag
 	// The following fields are set for managed keys only.
 	Method     uint32 `protobuf:"varint,5,opt,name=method,proto3" json:"method,omitempty"`                          // seal.Method: 1 = SSE-S3, 2 = SSE-KMS
 	KmsKeyId   string `protobuf:"bytes,6,opt,name=kms_key_id,json=kmsKeyId,proto3" json:"kms_key_id,omitempty"`     // name of the master key
 	KmsBlob    []byte `protobuf:"bytes,7,opt,name=kms_blob,json=kmsBlob,proto3" json:"kms_blob,omitempty"`          // the data key, wrapped by the KMS; at most 1024 bytes
 	KmsContext []byte `protobuf:"bytes,8,opt,name=kms_context,json=kmsContext,proto3" json:"kms_context,omitempty"` // client's context (seal.Context.Canonical), without aws:s3:arn
 	BucketKey  bool   `protobuf:"varint,9,opt,name=bucket_key,json=bucketKey,proto3" json:"bucket_key,omitempty"`   // the data key is a bucket key
-	// The following fields are set only in version 3 envelopes, which require protocol level 4.
+	// The following fields are set only in envelopes of version 3 and later. Since protocol level 4.
 	OriginBucket []byte `protobuf:"bytes,10,opt,name=origin_bucket,json=originBucket,proto3" json:"origin_bucket,omitempty"` // 16 bytes, the bucket ID that the wrapping key was derived with
 	BindingTag   []byte `protobuf:"bytes,11,opt,name=binding_tag,json=bindingTag,proto3" json:"binding_tag,omitempty"`       // 32 bytes, binds the envelope to its version in this cluster
 	// Time of the last in-place key rotation, or 0. It increases with each rotation and determines
@@ -809,8 +811,11 @@ type Envelope struct {
 	// Name under which the bucket has registered the customer key, or empty. Since protocol level 4.
 	KeyName        string `protobuf:"bytes,13,opt,name=key_name,json=keyName,proto3" json:"key_name,omitempty"`
 	KeyNameClaimed bool   `protobuf:"varint,14,opt,name=key_name_claimed,json=keyNameClaimed,proto3" json:"key_name_claimed,omitempty"` // key_name came from another site, and was not verified here
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// The following fields are set only for objects that MinIO encrypted. Since protocol level 6.
+	MinioIv       []byte `protobuf:"bytes,15,opt,name=minio_iv,json=minioIv,proto3" json:"minio_iv,omitempty"`             // 32 bytes; identifies the object key, and is kept by key rotations
+	MinioBucket   string `protobuf:"bytes,16,opt,name=minio_bucket,json=minioBucket,proto3" json:"minio_bucket,omitempty"` // the name of the bucket in MinIO; version 4 only
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Envelope) Reset() {
@@ -941,6 +946,20 @@ func (x *Envelope) GetKeyNameClaimed() bool {
 	return false
 }
 
+func (x *Envelope) GetMinioIv() []byte {
+	if x != nil {
+		return x.MinioIv
+	}
+	return nil
+}
+
+func (x *Envelope) GetMinioBucket() string {
+	if x != nil {
+		return x.MinioBucket
+	}
+	return ""
+}
+
 // Part is one part of an object. An object uploaded in a single request has only part 1.
 type Part struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -948,7 +967,8 @@ type Part struct {
 	Size   uint64                 `protobuf:"varint,2,opt,name=size,proto3" json:"size,omitempty"`                  // plaintext bytes
 	DataId []byte                 `protobuf:"bytes,3,opt,name=data_id,json=dataId,proto3" json:"data_id,omitempty"` // 16 bytes; empty when inlined
 	Inline []byte                 `protobuf:"bytes,4,opt,name=inline,proto3" json:"inline,omitempty"`               // plaintext or ciphertext of a small part
-	// The part's data key, wrapped under the object key. Empty for unencrypted objects.
+	// The part's data key, wrapped under the object key, or a MinIO part record (see package seal).
+	// Empty for unencrypted objects.
 	WrappedKey []byte `protobuf:"bytes,5,opt,name=wrapped_key,json=wrappedKey,proto3" json:"wrapped_key,omitempty"`
 	// 16 bytes included in each chunk's additional data: the data ID, or random if inlined.
 	StreamId   []byte    `protobuf:"bytes,6,opt,name=stream_id,json=streamId,proto3" json:"stream_id,omitempty"`
@@ -9329,7 +9349,7 @@ const file_meta_proto_rawDesc = "" +
 	"\x04Type\x12\t\n" +
 	"\x05UNSET\x10\x00\x12\x0f\n" +
 	"\vFULL_OBJECT\x10\x01\x12\r\n" +
-	"\tCOMPOSITE\x10\x02\"\xb8\x03\n" +
+	"\tCOMPOSITE\x10\x02\"\xf6\x03\n" +
 	"\bEnvelope\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x12\n" +
 	"\x04salt\x18\x02 \x01(\fR\x04salt\x12\x1f\n" +
@@ -9352,7 +9372,9 @@ const file_meta_proto_rawDesc = "" +
 	"bindingTag\x12!\n" +
 	"\frewrapped_ms\x18\f \x01(\x03R\vrewrappedMs\x12\x19\n" +
 	"\bkey_name\x18\r \x01(\tR\akeyName\x12(\n" +
-	"\x10key_name_claimed\x18\x0e \x01(\bR\x0ekeyNameClaimed\"\xc9\x02\n" +
+	"\x10key_name_claimed\x18\x0e \x01(\bR\x0ekeyNameClaimed\x12\x19\n" +
+	"\bminio_iv\x18\x0f \x01(\fR\aminioIv\x12!\n" +
+	"\fminio_bucket\x18\x10 \x01(\tR\vminioBucket\"\xc9\x02\n" +
 	"\x04Part\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\x12\x17\n" +
