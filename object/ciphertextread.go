@@ -34,6 +34,9 @@ func (e *Engine) OpenSealed(ctx context.Context, bucket, key, version string) (*
 		return nil, err
 	}
 	m, err := e.queryVersion(ctx, t, version, &metapb.GetVersion{PlaceTo: 1})
+	if err == nil {
+		m, err = e.convertOnDemand(ctx, t, m, nil, &metapb.GetVersion{PlaceTo: 1})
+	}
 	switch {
 	case err != nil:
 		return nil, err
