@@ -15,6 +15,9 @@ import (
 // in --data at the next start.
 func (s *server) addDrive(ctx context.Context, path string) (id.Drive, error) {
 	st := s.core.storage
+	if nested := filepath.Join(path, drive.NodeDirName); slices.Contains(s.cfg.Data, nested) {
+		path = nested
+	}
 	d, err := st.attachDrive(ctx, filepath.Clean(path))
 	if err != nil {
 		return id.Drive{}, err

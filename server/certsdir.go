@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"holdfast/internal/sysinfo"
+	"holdfast/node/drive"
 )
 
 // certsDir returns the directory for generated certificates and other state that is kept outside
@@ -25,7 +26,7 @@ func (c *Config) certsDir() string {
 	case len(c.Data) == 0:
 		return "holdfast-certs"
 	}
-	first := filepath.Clean(c.Data[0])
+	first := drive.RootDir(c.Data[0])
 	beside := filepath.Join(filepath.Dir(first), "certs")
 	state := stateDir()
 	if state == "" {

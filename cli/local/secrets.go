@@ -10,6 +10,7 @@ import (
 	"holdfast/cluster/keyring"
 	"holdfast/internal/secret"
 	"holdfast/internal/vfs"
+	"holdfast/node/drive"
 )
 
 // The --secrets-dir flag, and the names of the files in that directory.
@@ -62,6 +63,14 @@ or use --credentials-file with a file (mode 0600) that contains both as NAME=VAL
 // space, because Kubernetes secrets often end with a newline.
 func CredentialsFromEnv() (user, password string) {
 	return cmdline.Unquote(os.Getenv(secret.EnvUser)), strings.TrimSpace(os.Getenv(secret.EnvPassword))
+}
+
+// DataDirs returns the data directory of each drive. See drive.DataDir.
+func DataDirs(drives []string) (dirs []string) {
+	for _, dir := range drives {
+		dirs = append(dirs, drive.DataDir(vfs.OS{}, dir))
+	}
+	return dirs
 }
 
 // LoadSecretForDrives is like LoadClusterSecret, but falls back to the generated secret that is

@@ -82,7 +82,7 @@ histories, and 2 if the command could not start or finish.`,
 			if err := cmdline.ApplyEnv(cmd.Flags()); err != nil {
 				return reportRescueError(cmd, err)
 			}
-			report, err := r.run(cmd.Context(), args, display.NewScreen(cmd.ErrOrStderr()))
+			report, err := r.run(cmd.Context(), local.DataDirs(args), display.NewScreen(cmd.ErrOrStderr()))
 			if report != nil {
 				if printed := r.printReport(display.NewScreen(cmd.OutOrStdout()), report, err == nil); err == nil {
 					err = printed

@@ -56,6 +56,7 @@ Anyone who has the root key and the drives can read all data encrypted with the 
 It is safe to run this command while the servers are running.`,
 		Example: "  holdfast secret root-key /mnt/a --cluster-secret-file cluster.secret --file root.key",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			args = local.DataDirs(args)
 			s, err := local.LoadSecretForDrives(secretFile, args)
 			if err != nil {
 				return err

@@ -1,13 +1,13 @@
 package operations
 
 import (
-	"path/filepath"
 	"slices"
 
 	"holdfast/cluster"
 	"holdfast/cluster/placement"
 	"holdfast/cluster/shardmove"
 	"holdfast/internal/id"
+	"holdfast/node/drive"
 	"holdfast/proto/metapb"
 )
 
@@ -29,7 +29,7 @@ func UnconfirmedReplacements(view *cluster.View, empty []string, abandoned []id.
 			continue
 		}
 		missing[d.ID] = !d.Alive
-		i := slices.IndexFunc(empty, func(path string) bool { return filepath.Clean(path) == filepath.Clean(d.Status.Path) })
+		i := slices.IndexFunc(empty, func(path string) bool { return drive.RootDir(path) == drive.RootDir(d.Status.Path) })
 		if i >= 0 && cs.wasOnLocalMachine(d) {
 			// A disk that has been mounted since the start still counts, because the others may follow.
 			missing[d.ID], unconfirmed = true, append(unconfirmed, empty[i])

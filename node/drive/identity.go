@@ -113,8 +113,29 @@ func (d *Drive) RaiseFormat() error {
 }
 
 // NodeDirName is the name of a directory for a node's own files, if the node has no other place for
-// them than a drive.
+// them than a drive. On a drive that was taken over from MinIO, it is the data directory itself.
 const NodeDirName = ".holdfast"
+
+// DataDir returns the subdirectory NodeDirName of dir if only that subdirectory is a formatted
+// drive, and otherwise dir.
+func DataDir(fsys vfs.FS, dir string) string {
+	nested := filepath.Join(dir, NodeDirName)
+	if _, err := fsys.Stat(filepath.Join(dir, identityName)); !errors.Is(err, fs.ErrNotExist) {
+		return dir
+	}
+	if _, err := fsys.Stat(filepath.Join(nested, identityName)); err != nil {
+		return dir
+	}
+	return nested
+}
+
+// RootDir reverses DataDir without accessing the drive. The result is a clean path.
+func RootDir(dataDir string) string {
+	if dataDir = filepath.Clean(dataDir); filepath.Base(dataDir) == NodeDirName {
+		return filepath.Dir(dataDir)
+	}
+	return dataDir
+}
 
 // IsOwnDirectory reports whether a formatted drive may have a directory with this name.
 func IsOwnDirectory(name string) bool {
@@ -132,6 +153,7 @@ func IsAllowedBeforeFormat(name string) bool {
 	case "node.json", "node.json.new", "forming.json", "forming.json.new", "keyring.json", "keyring.json.new":
 	case "generated.secret", "generated.secret.new":
 	case vfs.ProbeName, NodeDirName:
+	case "audit": // MinIO mode keeps the audit log in NodeDirName, which may be the drive
 	case "certs": // the container image keeps certificates in /data/certs, and /data may be the drive
 	case startFileName, startFileName + ".new", OriginName, OriginName + ".new": // left if the drive was removed while the server was recording its start
 	default:
@@ -171,6 +193,9 @@ func (d *Drive) format() (Identity, error) {
 		if !IsAllowedBeforeFormat(n.Name()) {
 			return Identity{}, fmt.Errorf("%w: %s is not empty (found %s)", ErrNotFormatted, d.cfg.Path, n.Name())
 		}
+	}
+	if nested := DataDir(d.cfg.FS, d.cfg.Path); nested != d.cfg.Path {
+		return Identity{}, fmt.Errorf("%w: %s contains the drive %s", ErrNotFormatted, d.cfg.Path, nested)
 	}
 	// The files of an earlier drive would make the new drive look as if it had been restored from a backup.
 	if err := errors.Join(d.removeDurably(startFileName), d.removeDurably(OriginName)); err != nil {
