@@ -19,6 +19,7 @@ import (
 	"holdfast/cluster/revive"
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
+	"holdfast/exchange/miniodisk"
 	"holdfast/identity/ldap"
 	"holdfast/identity/oidc"
 	"holdfast/internal/audit"
@@ -44,6 +45,8 @@ type Config struct {
 	// Rotational overrides the detection of hard disks. Its keys are directories of drives, or
 	// AllDataDrives. A value is true for a hard disk, and false for an SSD.
 	Rotational map[string]bool
+	// MinIO describes the drives of a MinIO deployment that a new cluster takes over.
+	MinIO MinIODrives
 	// Network configures cluster membership. The zero value runs a standalone server.
 	Network Network
 	// Address is the host:port to listen on for clients. HTTPS and HTTP share the port.
@@ -171,6 +174,17 @@ type Config struct {
 	// Now is the clock for the object engine, repair and rebalancing. It defaults to time.Now;
 	// simulations use it to inject clock jumps.
 	Now func() time.Time
+}
+
+// MinIODrives describes this node's part of a MinIO deployment.
+type MinIODrives struct {
+	// Dirs lists MinIO's drives. Config.Data lists their subdirectories named .holdfast.
+	Dirs []string
+	// MasterKey is MinIO's static master key, or nil. Clients can use its name even without Dirs.
+	MasterKey *miniodisk.MasterKey
+	// OnVolume, if not nil, is called before a node with Dirs scans or serves. It is retried if its
+	// error wraps miniodisk.ErrUnavailable. Run returns any other error.
+	OnVolume func(context.Context, *miniodisk.Volume) error
 }
 
 // Sockets provides the network that a server uses for clients and peers. If a field is nil, the

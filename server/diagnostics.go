@@ -62,6 +62,7 @@ func (c *Config) shareableSettings() map[string]any {
 			"Join": n.Join, "Expect": n.Expect, "Zone": n.Zone, "Name": n.Name, "Peer": n.Peer, "Gossip": n.Gossip,
 			"Advertise": n.Advertise, "RepairAfter": n.RepairAfter.String(), "ReadCache": n.ReadCache,
 		},
+		"MinIO":   map[string]any{"Dirs": c.MinIO.Dirs, "MasterKeyIsSet": c.MinIO.MasterKey != nil},
 		"TLSCert": c.TLSCert, "TLSKey": c.TLSKey, "CertsDir": c.CertsDir, "OIDCCAFile": c.OIDCCAFile, // paths
 		"PostSignatureV2": c.PostSignatureV2, "PresignSignatureV2": c.PresignSignatureV2, "PresignUnsignedSSEC": c.PresignUnsignedSSEC, "BlockSSEC": c.BlockSSEC,
 		"TrustedProxies": c.TrustedProxies, "SecretsOverHTTP": c.SecretsOverHTTP, "Domains": c.Domains, "Region": c.Region,
