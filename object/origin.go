@@ -163,6 +163,20 @@ func (e *Engine) convertOnDemand(ctx context.Context, t target, m *metapb.Manife
 	return local, err
 }
 
+// Convert copies the data of a version into this cluster if it is still on a source's drives.
+func (e *Engine) Convert(ctx context.Context, bucket, key, version string) error {
+	t, err := e.resolveTarget(ctx, bucket, key)
+	if err != nil {
+		return err
+	}
+	query := &metapb.GetVersion{WithoutParts: true}
+	m, err := e.queryVersion(ctx, t, version, query)
+	if err == nil {
+		_, err = e.convertOnDemand(ctx, t, m, nil, query)
+	}
+	return err
+}
+
 // probeSourceDrives returns the Info that a read of a version with customerKey would return,
 // without copying data. It returns nil if only a request to another server could provide the Info.
 func (e *Engine) probeSourceDrives(ctx context.Context, bucket, key, version string, customerKey *seal.CustomerKey) (*Info, error) {

@@ -78,3 +78,12 @@ func TestLostFailsAfterRollback(t *testing.T) {
 		t.Errorf("error %v, output %q", err, out)
 	}
 }
+
+func TestLostFailsForUnconvertedVersions(t *testing.T) {
+	s, out := newJSONSession()
+	s.JSON = false
+	err := scanLostVersions(s, false, func(string) (*admin.LostPage, error) { return &admin.LostPage{Scanned: 3, Unconverted: 2}, nil })
+	if err == nil || !strings.Contains(err.Error(), "2 of 3 versions") || strings.Contains(out.String(), "All have") {
+		t.Errorf("%q, %v", out, err)
+	}
+}

@@ -23,6 +23,7 @@ type Engine interface {
 	HeadBucket(ctx context.Context, name string) (object.BucketInfo, error)
 	Stat(ctx context.Context, bucket, key, version string) (object.Info, error)
 	ResolveEncryption(ctx context.Context, info *object.Info) error
+	Convert(ctx context.Context, bucket, key, version string) error
 	Get(ctx context.Context, r object.GetRequest) (*object.Reader, error)
 	OpenSealed(ctx context.Context, bucket, key, version string) (*object.SealedVersion, error)
 	SupportsCiphertext() bool

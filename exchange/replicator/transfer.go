@@ -28,6 +28,13 @@ func (p *Peer) replicateVersion(ctx context.Context, destBucket string, isHoldfa
 	if info.Sealed {
 		return p.replicateSealed(ctx, destBucket, isHoldfast, info, event)
 	}
+	// Conversion verifies the data and gives it a checksum. If there is no space for it, the data
+	// is sent straight from the source's files.
+	if info.Away {
+		if err := p.engine.Convert(ctx, info.Bucket, info.Key, version); err != nil && !kind.Is(err, kind.Full) {
+			return err
+		}
+	}
 	if !isHoldfast {
 		return p.replicateCurrentVersion(ctx, destBucket, info, version, event)
 	}
