@@ -6,7 +6,8 @@
 // files BUCKET/KEY/DATA-DIRECTORY/part.N. Users and settings are objects of the bucket .minio.sys.
 //
 // A drive that was offline keeps old records, so the drives of a set vote. A record is debris if
-// it could not reach its quorum even with the votes of all unreadable drives.
+// at most half of the drives have it, and it could not reach its quorum even with the votes of all
+// unreadable drives.
 //
 // # Invariants
 //

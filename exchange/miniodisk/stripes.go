@@ -102,13 +102,12 @@ func (r *stripeReader) readStripe(ctx context.Context, stripe, length int64) ([]
 // each shard that fails, and reads all other shards if one is slow.
 func (r *stripeReader) readBlocks(ctx context.Context, off int64, size int) ([][]byte, error) {
 	required, wanted := int(r.record.dataShards), int(r.record.dataShards)
-	if r.parity != NoParity {
+	slices.SortFunc(r.shards, func(a, b *shard) int { return a.cost() - b.cost() })
+	if r.parity == ParityRequired && required > 1 {
+		required, wanted = required+1, wanted+1
+	} else if r.parity != NoParity && len(r.shards) > wanted && r.shards[wanted].file.member.overdue.Load() <= 0 {
 		wanted++
 	}
-	if r.parity == ParityRequired && required > 1 {
-		required++
-	}
-	slices.SortFunc(r.shards, func(a, b *shard) int { return a.cost() - b.cost() })
 	type result struct {
 		shard *shard
 		block []byte
@@ -150,7 +149,7 @@ func (r *stripeReader) readBlocks(ctx context.Context, off int64, size int) ([][
 		}
 	}
 	if valid < required {
-		return nil, cmp.Or(ctx.Err(), r.shortage(valid, required, append(errs, r.offline...)))
+		return nil, cmp.Or(ctx.Err(), r.shortage(valid, append(errs, r.offline...)))
 	}
 	return blocks, nil
 }
@@ -165,7 +164,8 @@ func (s *shard) cost() int {
 }
 
 // shortage returns the error for a stripe with too few valid blocks.
-func (r *stripeReader) shortage(valid, required int, errs []error) error {
+func (r *stripeReader) shortage(valid int, errs []error) error {
+	k := int(r.record.dataShards)
 	var offline []error
 	damage := "no other shards exist"
 	for _, err := range errs {
@@ -176,12 +176,12 @@ func (r *stripeReader) shortage(valid, required int, errs []error) error {
 		}
 	}
 	switch {
-	case valid == int(r.record.dataShards):
+	case valid == k:
 		return ErrUnchecked
-	case valid+len(offline) >= int(r.record.dataShards):
+	case valid+len(offline) >= k:
 		return offline[0]
 	}
-	return fmt.Errorf("%w: %d of the %d required shards are intact: %s", ErrCorrupt, valid, required, damage)
+	return fmt.Errorf("%w: %d of the %d required shards are intact: %s", ErrCorrupt, valid, k, damage)
 }
 
 func (r *stripeReader) readBlock(ctx context.Context, f *metaFile, off int64, size int) ([]byte, error) {

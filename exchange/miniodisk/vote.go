@@ -114,6 +114,8 @@ func (c *candidate) decide(s *erasureSet, unknown []int, cause error) {
 	votes[best] = 0
 	lead := most - slices.Max(votes[:])
 	switch {
+	case present+open < quorum && s.canHide(present): // a deletion would have left fewer records
+		c.err = fmt.Errorf("%w: version %s is on %d drives, and needs %d", ErrCorrupt, c.versionID(), present, quorum)
 	case present+open < quorum:
 	case present < quorum:
 		c.err = fmt.Errorf("version %s is on %d readable drives, and needs %d: %w", c.versionID(), present, quorum, cause)
