@@ -103,7 +103,7 @@ func isImportedNullVersion(e *object.VersionEntry, modified time.Time) bool {
 }
 
 // listKeyVersions returns the versions of one key, newest first.
-func (r *remote) listKeyVersions(ctx context.Context, bucket, key string) (versions []version, err error) {
+func (r *s3Source) listKeyVersions(ctx context.Context, bucket, key string) (versions []version, err error) {
 	q := client.VersionsQuery(key)
 	for {
 		page, err := r.ListVersions(ctx, bucket, q)

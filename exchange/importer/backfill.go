@@ -58,13 +58,20 @@ func (r *jobRunner) backfillBucket(ctx context.Context, job *Job, state *BucketS
 		state.Remaining = &l
 		r.saveProgress(ctx, state)
 	}
-	report(left)
-	withSealed := false
-	if left.Customer > 0 {
+	shown := left
+	if earlier := state.Remaining; earlier != nil && !left.IsEmpty() { // until this round has a result
+		shown.Failures, shown.NoRoom = earlier.Failures, earlier.NoRoom
+	}
+	report(shown)
+	withSealed := c.from.drives != nil
+	if left.Customer > 0 && !withSealed {
 		withSealed, _ = c.canCopySealed(ctx) // if the source is unavailable, the next round retries
 	}
 	if left.Versions == 0 && !withSealed {
 		return nil
+	}
+	if err := r.abortStaleUploads(ctx, state.Bucket, r.started); err != nil {
+		return err
 	}
 	return c.backfill(ctx, job.Parallel, withSealed, left, report)
 }
@@ -109,7 +116,7 @@ func (r *jobRunner) scheduleBackfill(ctx context.Context, source string) error {
 func (c *copier) backfill(ctx context.Context, parallel int, withSealed bool, remaining Remaining, report func(Remaining)) error {
 	running, groupCtx := errgroup.WithContext(ctx)
 	running.SetLimit(parallel)
-	b := &backfiller{copier: c, report: report, running: running, left: remaining}
+	b := &backfiller{copier: c, report: report, running: running, left: remaining, lastReport: time.Now()}
 	err := forEachStub(groupCtx, c.to, c.bucket, func(e *object.VersionEntry) {
 		if !e.Customer || withSealed {
 			b.start(groupCtx, e)
@@ -127,6 +134,7 @@ func countStubs(ctx context.Context, engine Engine, bucket string) (remaining Re
 	err = forEachStub(ctx, engine, bucket, func(e *object.VersionEntry) {
 		if e.Customer {
 			remaining.Customer++
+			remaining.CustomerBytes += e.Size
 			return
 		}
 		remaining.Versions++
@@ -180,6 +188,12 @@ func (b *backfiller) start(ctx context.Context, e *object.VersionEntry) {
 }
 
 func (b *backfiller) copyData(ctx context.Context, e *object.VersionEntry) error {
+	if b.space != nil {
+		if !b.space.reserve(e.Size) {
+			return errNoRoom
+		}
+		defer b.space.release(e.Size)
+	}
 	stub, err := b.to.LookupRemoteVersion(ctx, b.bucket, e.Key, e.Identity)
 	if err != nil || stub == nil {
 		if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) {
@@ -197,8 +211,11 @@ func (b *backfiller) recordResult(e *object.VersionEntry, err error) {
 	defer b.mu.Unlock()
 	switch {
 	case errors.Is(err, errCustomerKeyRequired) && e.Customer:
+	case errors.Is(err, errNoRoom):
+		b.left.NoRoom = true
 	case err == nil && e.Customer:
 		b.left.Customer--
+		b.left.CustomerBytes -= e.Size
 	case err == nil:
 		b.left.Versions--
 		b.left.Bytes -= e.Size

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -56,12 +57,16 @@ func (i *Importer) PlanBehavior(ctx context.Context, source string) ([]BehaviorC
 	if is, err := r.isMinIO(ctx); err != nil || !is {
 		return []BehaviorChange{}, err
 	}
-	header, err := r.DoHeader(ctx, http.MethodGet, "", "", nil, http.Header{"Origin": {probeOrigin}}, nil)
+	if r.drives != nil {
+		s := &minioSettings{anyOrigin: true, unreadable: errors.New("the drives do not record MinIO's variables")}
+		return s.changes(&i.cfg.Options, i.cfg.Region), nil
+	}
+	header, err := r.s3.DoHeader(ctx, http.MethodGet, "", "", nil, http.Header{"Origin": {probeOrigin}}, nil)
 	if err != nil {
 		return nil, err
 	}
-	s := &minioSettings{anyOrigin: header.Get("Access-Control-Allow-Origin") != "", http: strings.HasPrefix(r.Address(), "http://")}
-	text, err := r.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/info", url.Values{}, nil)
+	s := &minioSettings{anyOrigin: header.Get("Access-Control-Allow-Origin") != "", http: strings.HasPrefix(r.s3.Address(), "http://")}
+	text, err := r.s3.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/info", url.Values{}, nil)
 	if err == nil {
 		err = json.Unmarshal(text, s)
 	} else if client.IsStatus(err, http.StatusForbidden) {

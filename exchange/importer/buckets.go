@@ -112,18 +112,20 @@ func (i *Importer) checkBlockers(ctx context.Context, j *Job) error {
 	return i.checkUsersUpToDate(ctx, from)
 }
 
-// unselectedBuckets returns the source buckets that are neither imported nor skipped.
+// unselectedBuckets returns the source buckets that are neither imported nor skipped. It also
+// updates j.MayHideObjects, which earlier releases did not record.
 func (i *Importer) unselectedBuckets(ctx context.Context, j *Job) ([]string, error) {
 	from, err := i.connect(ctx, j.Source)
 	if err != nil {
 		return nil, err
 	}
 	defer from.Close()
-	names, err := from.bucketNames(ctx)
+	list, err := from.listBuckets(ctx)
 	if err != nil {
 		return nil, invalidArgument("Cannot list the buckets of the source: %v. Retry when the source is available.", err)
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
+	j.MayHideObjects = list.Owner == minioOwnerID && from.s3 != nil
+	return slices.DeleteFunc(list.Names, func(name string) bool { return slices.Contains(j.Buckets, name) || slices.Contains(j.Skipped, name) }), nil
 }
 
 // checkAllBucketsSelected checks that a job for all buckets still covers every bucket at the
@@ -155,7 +157,7 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		}
 		j.Skipped = union(j.Skipped, buckets)
 		j.Buckets = slices.DeleteFunc(j.Buckets, func(name string) bool { return slices.Contains(buckets, name) })
-		if len(j.Buckets) == 0 {
+		if len(j.Buckets) == 0 && j.Takeover == nil {
 			return invalidArgument("Cannot skip every bucket. To abandon the import, run: holdfast admin import finish %s --abandon", plaintext.ShellWord(source, "SOURCE"))
 		}
 		return nil

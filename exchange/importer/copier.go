@@ -1,9 +1,11 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"slices"
 
@@ -16,6 +18,8 @@ import (
 // Engine stores the imported objects. It is implemented by *object.Engine.
 type Engine interface {
 	Adopt(ctx context.Context, a *object.Adoption) error
+	AdoptStub(ctx context.Context, a *object.Adoption) error
+	ReadBack(ctx context.Context, bucket, key string, version id.Version, part func(number int) io.Writer) error
 	FillData(ctx context.Context, a *object.Adoption) error
 	LookupRemoteVersion(ctx context.Context, bucket, key string, version id.Version) (*object.RemoteVersion, error)
 	FollowRotation(ctx context.Context, a *object.Adoption) error
@@ -58,14 +62,17 @@ type copier struct {
 	// deferLargeObjects causes large objects to be imported without their data, which is copied
 	// later. It is set while clients are waiting for the switch to this cluster to complete.
 	deferLargeObjects bool
-	objectLock        bool // the bucket has object lock enabled
-	ciphertext        ciphertextSupport
-	rangeVersions     int // see Config.RangeVersions
+	// space is set during a takeover, which imports all versions without their data.
+	space         *spaceBudget
+	objectLock    bool // the bucket has object lock enabled
+	ciphertext    ciphertextSupport
+	rangeVersions int // see Config.RangeVersions
 }
 
 // syncKey makes the local versions of a key match the source. The local argument lists the existing
 // local versions, oldest first.
 func (c *copier) syncKey(ctx context.Context, history keyHistory, local []object.VersionEntry) (result keyResult) {
+	defer func() { result.err = cmp.Or(history.err, result.err) }()
 	switch result.err = c.matchSealedNullVersion(ctx, history, local); {
 	case result.err != nil:
 	case c.verify:
@@ -107,6 +114,7 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 	switch {
 	case at < 0:
 		return fmt.Errorf("source version %s not found in the local bucket", v.Name)
+	case c.space != nil:
 	case local[at].Customer:
 		if err := c.fillStub(ctx, v, true, result); !errors.Is(err, errCustomerKeyRequired) {
 			return err
@@ -185,7 +193,8 @@ func (c *copier) checkStillImporting(ctx context.Context) error {
 func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, result *keyResult) (err error) {
 	var stub, a *object.Adoption
 	var done func()
-	if c.deferLargeObjects && v.Size > maxSwitchCopySize && !v.Marker {
+	unreadable := v.stored != nil && v.stored.Err != nil // a stub lets the newer versions be copied
+	if !v.Marker && (c.space != nil || unreadable || c.deferLargeObjects && v.Size > maxSwitchCopySize) {
 		if stub, err = c.from.buildStub(ctx, c.bucket, v, c.objectLock); err != nil {
 			return err
 		}
@@ -224,7 +233,7 @@ func (c *copier) createStub(ctx context.Context, a *object.Adoption, prev id.Ver
 		result.customer++
 	}
 	a.Bucket, a.After = c.bucket, prev
-	return c.to.Adopt(ctx, a)
+	return c.to.AdoptStub(ctx, a)
 }
 
 // fillStub copies the data of a version that was previously imported without data. The sealed
@@ -234,12 +243,12 @@ func (c *copier) fillStub(ctx context.Context, v *version, sealed bool, result *
 	var a *object.Adoption
 	var done func()
 	switch {
-	case sealed && v.Null: // see matchSealedNullVersion
-		return errCustomerKeyRequired
-	case sealed:
-		a, done, err = c.openSealed(ctx, http.MethodGet, v)
-	default:
+	case !sealed || c.from.drives != nil:
 		a, done, err = c.from.openVersion(ctx, c.bucket, v)
+	case v.Null: // see matchSealedNullVersion
+		return errCustomerKeyRequired
+	default:
+		a, done, err = c.openSealed(ctx, http.MethodGet, v)
 	}
 	if err != nil {
 		return err

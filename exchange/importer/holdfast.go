@@ -28,7 +28,7 @@ type clusterInfo struct {
 // detectCluster determines whether the source is a Holdfast cluster and caches the result. It
 // checks both the Server header and the admin API, because a proxy may strip the header or return
 // an arbitrary response for an unknown path.
-func (r *remote) detectCluster(ctx context.Context) (*clusterInfo, error) {
+func (r *s3Source) detectCluster(ctx context.Context) (*clusterInfo, error) {
 	if r.cluster != nil {
 		return r.cluster, nil
 	}
@@ -72,7 +72,7 @@ func convertACL(ctx context.Context, src *remote, doc []byte) (convertedSetting,
 
 // exportUsers fetches the IAM data of a Holdfast source. It returns a newly generated key and the
 // data, which is encrypted with that key.
-func (r *remote) exportUsers(ctx context.Context) (*access.Importer, []byte, error) {
+func (r *s3Source) exportUsers(ctx context.Context) (*access.Importer, []byte, error) {
 	key, err := access.NewImporter()
 	if err != nil {
 		return nil, nil, err
@@ -92,11 +92,11 @@ func (r *remote) exportUsers(ctx context.Context) (*access.Importer, []byte, err
 
 // importHoldfastUsers imports accounts, users and access keys from a Holdfast cluster.
 func (i *Importer) importHoldfastUsers(ctx context.Context, r *remote, rootKeyUser string) (*ImportedUsers, error) {
-	if r.cluster.firstAccount.ID == r.localAccount.ID {
+	if r.s3.cluster.firstAccount.ID == r.localAccount.ID {
 		return nil, invalidArgument("Cannot import users from a cluster into itself.")
 	}
 	out := &ImportedUsers{Notes: []string{}}
-	key, sealed, err := r.exportUsers(ctx)
+	key, sealed, err := r.s3.exportUsers(ctx)
 	if err != nil {
 		return nil, invalidArgument("Cannot import users: %v", err)
 	}

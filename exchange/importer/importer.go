@@ -37,6 +37,10 @@ type Config struct {
 	CheckMasterKey func(ctx context.Context, keyID string) error
 	// Targets provides the targets that imported rules refer to. If it is nil, there are none.
 	Targets Targets
+	// Takeover connects the importer to MinIO's files on this cluster's drives.
+	Takeover Takeover
+	// Standalone is set if no other node can run imports.
+	Standalone bool
 	// Options is compared with the behavior of a MinIO source.
 	Options ServerOptions
 	// Region is the region used to sign requests to the S3 handler.
@@ -76,6 +80,8 @@ type Importer struct {
 	cfg   Config
 	local *client.Client
 	box   access.Box
+	space spaceBudget
+	wake  chan struct{} // starts the next check of the jobs
 	fetcher
 }
 
@@ -88,7 +94,8 @@ func New(cfg Config) (*Importer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Importer{cfg: cfg, local: client.NewLocal(cfg.S3, cfg.Root, cfg.Region), box: box, fetcher: newFetcher()}, nil
+	return &Importer{cfg: cfg, local: client.NewLocal(cfg.S3, cfg.Root, cfg.Region), box: box, fetcher: newFetcher(),
+		space: spaceBudget{hasRoom: cfg.Takeover.HasRoom}, wake: make(chan struct{}, 1)}, nil
 }
 
 // Job returns the background job that runs the imports on the leader of the system group.
@@ -98,6 +105,9 @@ func (i *Importer) Job() jobs.Job {
 		Start: func(uint32) jobs.Task {
 			runners := map[string]*jobRunner{}
 			step := func(ctx context.Context) error { return i.superviseImports(ctx, runners) }
+			if i.cfg.Standalone {
+				return jobs.Task{Step: step, Wake: i.wake}
+			}
 			return jobs.Task{Step: step, Delay: leaderGracePolls * i.cfg.PollInterval}
 		},
 	}
@@ -129,7 +139,7 @@ func (i *Importer) superviseImports(ctx context.Context, runners map[string]*job
 	}
 	jobs.Supervise(ctx, slices.Collect(maps.Keys(active)), func(source string) jobs.Task {
 		i.cfg.Logger.Info("running import on this node", "source", source)
-		r := &jobRunner{i: i, wake: make(chan struct{}, 1), job: active[source]}
+		r := &jobRunner{i: i, wake: make(chan struct{}, 1), job: active[source], started: time.Now()}
 		r.limit.Rate = func() int64 { return cmp.Or(r.currentJob().Rate, unlimitedRate) }
 		runners[source] = r
 		return jobs.Task{Step: r.step, Wake: r.wake}
@@ -137,11 +147,14 @@ func (i *Importer) superviseImports(ctx context.Context, runners map[string]*job
 	return err
 }
 
-// hasWorkAfterSwitch reports whether a job in the Switched state still needs to copy data or run a
-// verification.
+// hasWorkAfterSwitch reports whether a job in the Switched state still needs to copy data, run a
+// verification or purge files.
 func (i *Importer) hasWorkAfterSwitch(ctx context.Context, j *Job) bool {
 	if j.State != Switched {
 		return false
+	}
+	if j.isPurging() {
+		return true
 	}
 	moved, err := i.loadBucketStates(ctx, j.Source)
 	if err != nil {

@@ -8,27 +8,10 @@ import (
 	"time"
 
 	"holdfast/exchange/client"
-	"holdfast/identity/access"
-	"holdfast/identity/sigv4"
+	"holdfast/exchange/miniodisk"
 	"holdfast/internal/id"
 	"holdfast/seal"
 )
-
-// remote is a connection to an import source.
-type remote struct {
-	*client.Client
-	name         string
-	address      string         // URL in lower case, without a trailing slash
-	localAccount access.Account // first account of this cluster
-	owner        string         // canonical ID of the local bucket owner; empty disables the ownership check
-	ownerClient  *client.Client // local S3 API, authenticated as the owner
-	cluster      *clusterInfo   // nil until detectCluster is called
-}
-
-func newRemote(s *Source, secretKey string) (*remote, error) {
-	c, err := client.New(s.URL, s.CA, s.Region, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: secretKey}, maxParallel)
-	return &remote{Client: c, name: s.Name, address: strings.ToLower(strings.TrimRight(s.URL, "/"))}, err
-}
 
 // version is an object version at the source.
 type version struct {
@@ -42,19 +25,21 @@ type version struct {
 	Size     int64
 	Class    string
 
-	customer *seal.CustomerKey // SSE-C key of the client that is reading the version
+	customer *seal.CustomerKey  // SSE-C key of the client that is reading the version
+	stored   *miniodisk.Version // set if the version was listed from MinIO's drives
 }
 
 // keyHistory holds a key and its versions, oldest first.
 type keyHistory struct {
 	key      string
 	versions []version
+	err      error // why versions is incomplete, or why one of them is not supported
 }
 
 // walkKeys calls fn in key order for each key that sorts after startAfter.
-func (r *remote) walkKeys(ctx context.Context, bucket, startAfter string, fn func(keyHistory) error) error {
+func (r *s3Source) walkKeys(ctx context.Context, bucket, startAfter string, fn func(keyHistory) error) error {
 	return r.WalkVersions(ctx, bucket, "", startAfter, func(all []client.Version) error {
-		h := keyHistory{all[0].Key, make([]version, len(all))}
+		h := keyHistory{key: all[0].Key, versions: make([]version, len(all))}
 		for i := range all {
 			h.versions[len(all)-1-i] = newVersion(&all[i])
 		}

@@ -55,6 +55,14 @@ type minioExport struct {
 	sessionUserPolicies map[string]exportedMapping
 }
 
+// files returns the field that holds each file of an export.
+func (e *minioExport) files() map[string]any {
+	return map[string]any{
+		"policies.json": &e.policies, "users.json": &e.users, "groups.json": &e.groups, "svcaccts.json": &e.serviceAccounts,
+		"user_mappings.json": &e.userPolicies, "group_mappings.json": &e.groupPolicies, "stsuser_mappings.json": &e.sessionUserPolicies,
+	}
+}
+
 // parseMinIOExport parses the ZIP archive returned by MinIO's export-iam API.
 func parseMinIOExport(archive []byte) (*minioExport, error) {
 	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
@@ -62,10 +70,7 @@ func parseMinIOExport(archive []byte) (*minioExport, error) {
 		return nil, fmt.Errorf("the source's IAM export is not a ZIP archive: %w", err)
 	}
 	e := &minioExport{}
-	files := map[string]any{
-		"policies.json": &e.policies, "users.json": &e.users, "groups.json": &e.groups, "svcaccts.json": &e.serviceAccounts,
-		"user_mappings.json": &e.userPolicies, "group_mappings.json": &e.groupPolicies, "stsuser_mappings.json": &e.sessionUserPolicies,
-	}
+	files := e.files()
 	for _, f := range z.File {
 		to := files[path.Base(f.Name)]
 		if to == nil {

@@ -41,7 +41,12 @@ func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*
 	if !sourceNamePattern.MatchString(s.Name) {
 		return nil, invalidArgument("A source name must start with a letter or digit and contain only lower-case letters, digits, '.', '_' and '-'.")
 	}
-	r, err := newRemote(&s, secretKey)
+	if old, _, err := i.loadSource(ctx, s.Name); err == nil && old.InPlace {
+		return nil, invalidArgument("The source %s refers to MinIO's files on this cluster's drives. Choose another name.", s.Name)
+	} else if kind.Is(err, kind.Unavailable) {
+		return nil, err
+	}
+	r, err := i.newRemote(ctx, &s, secretKey)
 	if err != nil {
 		return nil, invalidArgument("%v", err)
 	}
@@ -50,6 +55,9 @@ func (i *Importer) AddSource(ctx context.Context, s Source, secretKey string) (*
 		return nil, invalidArgument("Cannot list the buckets of the source: %v. Set --ca to a file with the source's CA certificate.", err)
 	} else if err != nil {
 		return nil, invalidArgument("Cannot list the buckets of the source: %v", err)
+	}
+	if r.drives != nil {
+		s.URL = r.address
 	}
 	if s.Sealed, err = i.box.Seal([]byte(secretKey), s.Name); err != nil {
 		return nil, err
@@ -78,7 +86,7 @@ type bucketList struct {
 	Names   []string `xml:"Buckets>Bucket>Name"`
 }
 
-func (r *remote) listBuckets(ctx context.Context) (list bucketList, err error) {
+func (r *s3Source) listBuckets(ctx context.Context) (list bucketList, err error) {
 	text, err := r.DoDocument(ctx, http.MethodGet, "", "", url.Values{}, nil)
 	if err != nil {
 		return list, err
@@ -104,79 +112,6 @@ const minioOwnerID = "02d6176db174dc93cb1b899f7c6078f08654445fe8cf1b6ce98d8855f6
 func (r *remote) isMinIO(ctx context.Context) (bool, error) {
 	l, err := r.listBuckets(ctx)
 	return l.Owner == minioOwnerID, err
-}
-
-// PlannedBucket summarizes what importing a bucket would copy.
-type PlannedBucket struct {
-	Name     string `json:"name"`
-	Keys     int64  `json:"keys"`
-	Versions int64  `json:"versions"`
-	Bytes    int64  `json:"bytes"`
-	Complete bool   `json:"complete"` // counting finished
-	Renamed  int64  `json:"renamed"`  // versions whose ID will change
-	Problem  string `json:"problem,omitempty"`
-
-	Settings []string `json:"settings,omitempty"` // settings that will not be imported, with reasons
-	Notes    []string `json:"notes,omitempty"`    // settings that will be rewritten
-	// Blockers lists the entries of Settings that prevent the switch unless it is forced.
-	Blockers []string `json:"blockers,omitempty"`
-}
-
-// Plan counts the contents of the given source buckets and reports the settings that cannot be
-// imported. If no buckets are given, it covers all buckets.
-func (i *Importer) Plan(ctx context.Context, source string, buckets []string) ([]PlannedBucket, error) {
-	r, err := i.connect(ctx, source)
-	if err != nil {
-		return nil, err
-	}
-	defer r.Close()
-	names, err := r.selectBuckets(ctx, buckets)
-	if err != nil {
-		return nil, err
-	}
-	counting, cancel := context.WithTimeout(ctx, planTimeout)
-	defer cancel()
-	out := make([]PlannedBucket, len(names))
-	expected := make([]*BucketState, len(names)) // check settings first, because counting may use up the timeout
-	blockers, problems := make([][]string, len(names)), make([]error, len(names))
-	for n, name := range names {
-		expected[n], blockers[n], problems[n] = i.previewSettings(counting, r, name)
-	}
-	for n, name := range names {
-		out[n] = r.countBucket(counting, name)
-		out[n].Settings, out[n].Notes, out[n].Blockers = expected[n].Settings, expected[n].Notes, blockers[n]
-		switch {
-		case counting.Err() != nil && problems[n] != nil:
-			out[n].Problem = "timed out reading the bucket's settings; specify fewer buckets"
-		case problems[n] != nil:
-			out[n].Problem = problems[n].Error()
-		}
-		if _, err := i.checkDestination(ctx, r, name); err != nil && !kind.Is(err, kind.NoSuchBucket) {
-			out[n].Problem = err.Error()
-		}
-	}
-	return out, ctx.Err()
-}
-
-// countBucket counts the keys, versions and bytes of a bucket, stopping early if ctx is done.
-func (r *remote) countBucket(ctx context.Context, bucket string) PlannedBucket {
-	b := PlannedBucket{Name: bucket}
-	err := r.walkKeys(ctx, bucket, "", func(h keyHistory) error {
-		b.Keys++
-		for k := range h.versions {
-			b.Versions++
-			b.Bytes += h.versions[k].Size
-			if !h.versions[k].keepsID() {
-				b.Renamed++
-			}
-		}
-		return ctx.Err()
-	})
-	b.Complete = err == nil
-	if err != nil && ctx.Err() == nil {
-		b.Problem = err.Error()
-	}
-	return b
 }
 
 // selectBuckets returns the requested buckets after checking that they exist at the source. If none
@@ -230,9 +165,18 @@ func (i *Importer) Start(ctx context.Context, source string, buckets []string, p
 	if len(names) == 0 {
 		return nil, invalidArgument("No buckets at the source are visible with these credentials.")
 	}
+	isMinIO, err := r.isMinIO(ctx)
+	if err != nil {
+		return nil, err
+	}
 	return documents.Update(ctx, i.cfg.Metadata, jobCollection, source, func(j *Job, there bool) error {
 		if !there {
 			*j = Job{Source: source, State: Stopped, Started: time.Now().UTC()}
+		}
+		j.Parallel, j.Rate = cmp.Or(parallel, j.Parallel, DefaultParallel), bytesPerSecond
+		j.MayHideObjects = isMinIO && r.s3 != nil
+		if j.Takeover != nil && len(buckets) == 0 { // only the limits change
+			return nil
 		}
 		if j.isPastFinalPass() {
 			return invalidArgument("Clients already write to the imported buckets in this cluster. Run \"holdfast admin import finish %s\" before importing from this source again.", plaintext.ShellWord(source, "SOURCE"))
@@ -247,15 +191,20 @@ func (i *Importer) Start(ctx context.Context, source string, buckets []string, p
 		j.All = j.All || len(buckets) == 0
 		j.Buckets = union(j.Buckets, names)
 		j.Skipped = slices.DeleteFunc(j.Skipped, func(name string) bool { return slices.Contains(names, name) })
-		j.Parallel, j.Rate = cmp.Or(parallel, j.Parallel, DefaultParallel), bytesPerSecond
 		return nil
 	})
 }
 
-// Stop pauses an import. The objects copied so far are kept.
+// Stop pauses an import, or cancels a purge. The objects copied so far are kept.
 func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
-		if j.isPastFinalPass() {
+		switch {
+		case j.isPurging():
+			j.Takeover.Purge.Ended, j.Takeover.Purge.Canceled, j.Takeover.Waiting = time.Now().UTC(), true, ""
+			return nil
+		case j.Takeover != nil:
+			return invalidArgument("A takeover cannot be paused or abandoned. To slow it down, run \"holdfast admin import start %s --rate RATE\".", j.Source)
+		case j.isPastFinalPass():
 			return invalidArgument("The import has ended: clients already write to the buckets in this cluster.")
 		}
 		j.State = Stopped
@@ -268,6 +217,9 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 // pass also runs a full verification.
 func (i *Importer) Switch(ctx context.Context, source string, force, verify bool) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
+		if j.Takeover != nil {
+			return i.switchTakeover(ctx, j, force)
+		}
 		// Start the final pass. If it is already running but does not include the requested
 		// verification, restart it.
 		if !j.isPastFinalPass() && (j.State != Switching || verify && !j.VerifyRequestedAt.Equal(j.SwitchRequestedAt)) {
@@ -301,6 +253,9 @@ func (i *Importer) Switch(ctx context.Context, source string, force, verify bool
 // the differences.
 func (i *Importer) Verify(ctx context.Context, source string) (*Job, error) {
 	return i.modifyJob(ctx, source, func(j *Job) error {
+		if j.Takeover != nil && (j.State != Switched || j.Takeover.Purge != nil) {
+			return invalidArgument("A takeover can be verified only after its scan and before its purge.")
+		}
 		if j.State == Stopped {
 			return invalidArgument("The import is stopped. Run \"holdfast admin import start %s\" first.", plaintext.ShellWord(source, "SOURCE"))
 		}
@@ -346,6 +301,8 @@ func (i *Importer) Finish(ctx context.Context, source string, abandon bool) erro
 		return i.deleteSource(ctx, source, abandon)
 	case err != nil:
 		return err
+	case j.Takeover != nil:
+		return i.finishTakeover(ctx, j, abandon)
 	case j.State != Switched && !abandon:
 		return invalidArgument("The import has not been switched, so clients cannot write to its buckets yet. Run \"holdfast admin import switch %s\" first, or finish with --abandon to keep the objects copied so far.", plaintext.ShellWord(source, "SOURCE"))
 	case !abandon:

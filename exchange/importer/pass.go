@@ -43,6 +43,9 @@ func (c *copier) runPass(parent context.Context, p *Pass, parallel int, report f
 	}
 	ends := *lister
 	nextEnd := func(ctx context.Context) string {
+		if c.from.drives != nil { // each range would read the directories again
+			return ""
+		}
 		return ends.nextRangeEnd(ctx, cmp.Or(c.rangeVersions, maxRangeVersions))
 	}
 	err := walkAhead(ctx, walk, p.After, nextEnd, func(h keyHistory) error {

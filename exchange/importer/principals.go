@@ -46,7 +46,7 @@ func (r *jobRunner) checkPrincipals(ctx context.Context, bucket string, f *conve
 		return nil
 	}
 	if r.userExport == nil || r.userExport.finalPass != finalPass || time.Since(r.userExport.fetched) > userExportTTL {
-		key, sealed, err := r.from.exportUsers(ctx)
+		key, sealed, err := r.from.s3.exportUsers(ctx)
 		if err != nil {
 			return fmt.Errorf("cannot verify the policy's principals: %w", err)
 		}

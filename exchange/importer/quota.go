@@ -18,7 +18,7 @@ const quotaName = "quota"
 // fetchQuota returns the quota of a source bucket in bytes, or 0 if the bucket has none. Because S3
 // has no quota API, fetchQuota uses MinIO's admin API, which Holdfast also implements. Other stores
 // are assumed to have no quotas.
-func (r *remote) fetchQuota(ctx context.Context, bucket string) (int64, error) {
+func (r *s3Source) fetchQuota(ctx context.Context, bucket string) (int64, error) {
 	text, err := r.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/get-bucket-quota", url.Values{"bucket": {bucket}}, nil)
 	var s3Err *client.Error
 	if errors.As(err, &s3Err) && !client.IsCode(err, "AccessDenied") && !errors.Is(err, client.ErrUnavailable) {

@@ -85,19 +85,34 @@ func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customerK
 	if err != nil {
 		return nil, err
 	}
+	if from.drives != nil {
+		return i.fetchFromDrives(ctx, from, v, customerKey, wholeObject)
+	}
 	if wholeObject || v.Size <= maxSyncFetchSize {
 		return nil, i.toClientError(i.fetchData(ctx, from, v, customerKey), from, customerKey)
 	}
 	at := sourceVersion(v)
 	at.customer = customerKey
-	h, err := from.headObject(ctx, v.Bucket, at)
+	h, err := from.s3.headObject(ctx, v.Bucket, at)
 	if err != nil {
 		return nil, i.toClientError(err, from, customerKey)
 	}
+	if err := i.fetchInBackground(from, v, customerKey); err != nil {
+		return nil, err
+	}
+	a := parseAttributes(h)
+	return &object.RemoteObject{Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Checksum: parseChecksum(h),
+		Read: func(ctx context.Context, off, n int64, w io.Writer) error {
+			return i.toClientError(from.s3.readRange(ctx, v.Bucket, at, off, n, w), from, customerKey)
+		}}, nil
+}
+
+// fetchInBackground starts to copy the data of a version, if a worker is idle.
+func (i *Importer) fetchInBackground(from *remote, v *object.RemoteVersion, customerKey *seal.CustomerKey) (err error) {
 	f := fetchRequest{from: from, v: v}
 	if customerKey != nil {
 		if f.key, err = customerKey.Clone(); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	select {
@@ -105,11 +120,7 @@ func (i *Importer) Fetch(ctx context.Context, v *object.RemoteVersion, customerK
 	default: // all workers are busy; try again on the next read
 		f.key.Zero()
 	}
-	a := parseAttributes(h)
-	return &object.RemoteObject{Headers: a.Headers, Metadata: a.Metadata, StorageClass: a.StorageClass, Checksum: parseChecksum(h),
-		Read: func(ctx context.Context, off, n int64, w io.Writer) error {
-			return i.toClientError(from.readRange(ctx, v.Bucket, at, off, n, w), from, customerKey)
-		}}, nil
+	return nil
 }
 
 // fetchData copies the missing data of a version from the source. If another goroutine is already
@@ -192,7 +203,7 @@ func (i *Importer) cachedRemote(ctx context.Context, name string) (*remote, erro
 }
 
 // readRange copies n bytes of a version to w, starting at offset off.
-func (r *remote) readRange(ctx context.Context, bucket string, v *version, off, n int64, w io.Writer) error {
+func (r *s3Source) readRange(ctx context.Context, bucket string, v *version, off, n int64, w io.Writer) error {
 	if n == 0 {
 		return nil
 	}

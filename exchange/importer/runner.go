@@ -30,6 +30,7 @@ const (
 type jobRunner struct {
 	i             *Importer
 	from          *remote
+	started       time.Time
 	limit         jobs.RateLimiter
 	countDuration time.Duration // time spent counting stubs since the last pause
 	userExport    *userExport   // nil until a bucket policy refers to a user or role
@@ -45,11 +46,12 @@ type jobRunner struct {
 func (r *jobRunner) updateJob(j Job) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if (j.State == Switching && !j.SwitchRequestedAt.Equal(r.job.SwitchRequestedAt) || len(j.Buckets) < len(r.job.Buckets)) && r.cancel != nil {
-		r.cancel() // start the final pass immediately, or stop writing to a skipped bucket
+	startsFinalPass := j.State == Switching && !j.SwitchRequestedAt.Equal(r.job.SwitchRequestedAt)
+	if (startsFinalPass || len(j.Buckets) < len(r.job.Buckets) || j.isPurging() != r.job.isPurging()) && r.cancel != nil {
+		r.cancel()
 		wait.Signal(r.wake)
 	}
-	if !j.VerifyRequestedAt.Equal(r.job.VerifyRequestedAt) || len(j.Buckets) > len(r.job.Buckets) {
+	if !j.VerifyRequestedAt.Equal(r.job.VerifyRequestedAt) || len(j.Buckets) > len(r.job.Buckets) || j.Force != r.job.Force {
 		wait.Signal(r.wake)
 	}
 	r.job = j
@@ -81,15 +83,19 @@ func (r *jobRunner) step(ctx context.Context) (err error) {
 	defer cancel()
 	jobs.RunAgainIn(ctx, r.i.cfg.PassInterval)
 	var failed int64
-	// Do not run a pass once the buckets are being made writable, because it would overwrite
-	// objects written by clients.
-	if !job.isOpeningBuckets() {
+	switch {
+	case job.isOpeningBuckets(): // a pass would overwrite objects written by clients
+	case job.isPurging():
+		err = r.recordWait(ctx, r.purge(ctx))
+	case job.Takeover != nil && job.State == Switching:
+		err = r.recordWait(ctx, r.scan(ctx, &job))
+	default:
 		failed, err = r.runRound(ctx, &job)
 	}
 	switch {
 	case ctx.Err() != nil:
 		return jobs.ErrInterrupted
-	case err != nil:
+	case err != nil, job.isPurging():
 	case job.State == Switched:
 		err = r.scheduleBackfill(ctx, job.Source)
 	case job.State == Switching && (failed == 0 || job.Force):
@@ -139,6 +145,10 @@ func (r *jobRunner) runRound(ctx context.Context, job *Job) (failed int64, err e
 		m := cmp.Or(states[name], &BucketState{Source: job.Source, Bucket: name})
 		if job.State == Switching && m.Current.Ended.IsZero() && !m.Current.SwitchRequestedAt.Equal(job.SwitchRequestedAt) {
 			m.Current = Pass{Number: m.Current.Number} // restart, because keys already compared may have changed
+		}
+		if job.isScanned(m) {
+			failed += m.Last.Failed
+			continue
 		}
 		step := r.syncBucket
 		if job.State == Switched {
@@ -190,7 +200,10 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 		}
 		state.Current = next
 	}
-	if state.Total == nil {
+	parallel := job.Parallel
+	if job.Takeover != nil { // clients are waiting, so the versions are not counted first
+		state.Total, parallel = &PlannedBucket{Name: state.Bucket}, scanParallel
+	} else if state.Total == nil {
 		counting, cancel := context.WithTimeout(ctx, planTimeout)
 		state.Total = new(r.from.countBucket(counting, state.Bucket))
 		cancel()
@@ -204,7 +217,7 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 	before, began := state.Current, time.Now()
 	isRepeat := state.Last != nil && before.After == "" && !before.FullVerify
 	defer jobs.SetProgress(ctx, 0, 0)
-	err = c.runPass(ctx, &state.Current, job.Parallel, func(p Pass) {
+	err = c.runPass(ctx, &state.Current, parallel, func(p Pass) {
 		state.Current = p
 		state.Versions, state.Bytes = state.Versions+p.Versions-before.Versions, state.Bytes+p.Bytes-before.Bytes
 		before = p
@@ -235,8 +248,12 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 
 func (r *jobRunner) newCopier(ctx context.Context, job *Job, state *BucketState) (*copier, error) {
 	b, err := r.i.cfg.Engine.HeadBucket(ctx, state.Bucket)
-	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.throttle, verify: state.Current.FullVerify,
-		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock, rangeVersions: r.i.cfg.RangeVersions}, err
+	c := &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.throttle, verify: state.Current.FullVerify,
+		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock, rangeVersions: r.i.cfg.RangeVersions}
+	if job.Takeover != nil {
+		c.space = &r.i.space
+	}
+	return c, err
 }
 
 // nextPass returns the initial state of the next pass. Its start time is never earlier than
@@ -267,7 +284,7 @@ func (r *jobRunner) preparePass(ctx context.Context, job *Job, state *BucketStat
 	if job.State == Switched {
 		return nil
 	}
-	if err := r.abortStaleUploads(ctx, state.Bucket); err != nil {
+	if err := r.abortStaleUploads(ctx, state.Bucket, time.Now().Add(maxClockSkew)); err != nil {
 		return err
 	}
 	if err := r.importInitialSettings(ctx, state, job.State == Switching); err != nil {
@@ -279,14 +296,14 @@ func (r *jobRunner) preparePass(ctx context.Context, job *Job, state *BucketStat
 }
 
 // abortStaleUploads aborts the multipart uploads left behind by a node that crashed while importing
-// an object.
-func (r *jobRunner) abortStaleUploads(ctx context.Context, bucket string) error {
+// an object. It keeps the uploads that started after the given time.
+func (r *jobRunner) abortStaleUploads(ctx context.Context, bucket string, before time.Time) error {
 	page, err := r.i.cfg.Engine.ListUploads(ctx, object.ListUploadsRequest{Bucket: bucket, Limit: object.MaxListKeys})
 	if err != nil {
 		return err
 	}
 	for _, u := range page.Entries {
-		if u.Initiator != object.AdoptionInitiator {
+		if u.Initiator != object.AdoptionInitiator || u.Initiated.After(before) {
 			continue
 		}
 		if err := r.i.cfg.Engine.AbortUpload(ctx, bucket, u.Key, u.UploadID); err != nil && !kind.Is(err, kind.NoSuchUpload) {

@@ -25,10 +25,10 @@ func (c *copier) canCopySealed(ctx context.Context) (bool, error) {
 	s := &c.ciphertext
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.known || !c.to.SupportsCiphertext() {
+	if s.known || c.from.s3 == nil || !c.to.SupportsCiphertext() {
 		return s.supported, nil
 	}
-	answer, err := c.from.ServiceHeader(ctx, ciphertext.Header, ciphertext.Query)
+	answer, err := c.from.s3.ServiceHeader(ctx, ciphertext.Header, ciphertext.Query)
 	s.known, s.supported = err == nil, answer == ciphertext.Accepted
 	return s.supported, err
 }
@@ -42,7 +42,7 @@ func (c *copier) openSealed(ctx context.Context, method string, v *version) (a *
 	} else if !ok {
 		return nil, nil, errCustomerKeyRequired
 	}
-	res, err := c.from.Do(ctx, method, c.bucket, v.Key, url.Values{"versionId": {v.Name}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil) //nolint:bodyclose // the caller closes it
+	res, err := c.from.s3.Do(ctx, method, c.bucket, v.Key, url.Values{"versionId": {v.Name}}, http.Header{ciphertext.Header: {ciphertext.Query}}, nil) //nolint:bodyclose // the caller closes it
 	switch {
 	case client.IsStatus(err, http.StatusNotFound):
 		return nil, nil, fmt.Errorf("%w: %w", errSourceChanged, err)
@@ -57,7 +57,7 @@ func (c *copier) openSealed(ctx context.Context, method string, v *version) (a *
 	}
 	a = &object.Adoption{Bucket: c.bucket, Key: v.Key, ID: v.ID, Null: v.Null, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if err == nil {
-		err = c.from.loadAttributes(ctx, c.bucket, v, res.Header, a)
+		err = c.from.s3.loadAttributes(ctx, c.bucket, v, res.Header, a)
 	}
 	if err != nil {
 		res.Body.Close()
@@ -83,7 +83,7 @@ func (c *copier) describeSealed(ctx context.Context, v *version) (*object.Adopti
 func (c *copier) matchSealedNullVersion(ctx context.Context, history keyHistory, local []object.VersionEntry) error {
 	i := slices.IndexFunc(history.versions, func(v version) bool { return v.Null && !v.Marker })
 	j := slices.IndexFunc(local, func(e object.VersionEntry) bool { return e.VersionID == client.NullVersion && e.Sealed })
-	if i < 0 || j < 0 {
+	if i < 0 || j < 0 || c.from.s3 == nil {
 		return nil
 	}
 	v, e := &history.versions[i], &local[j]

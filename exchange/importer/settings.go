@@ -121,6 +121,9 @@ func permissionError(err error, permission string) error {
 
 // isAbsent reports whether a response means that the setting is not configured on the bucket.
 func (s *setting) isAbsent(body []byte, err error) bool {
+	if errors.Is(err, errSettingAbsent) {
+		return true
+	}
 	// every bucket has an ACL, and the default ACL has a single grant for the owner
 	if s.name == "acl" && err == nil {
 		return bytes.Count(body, []byte("<Grant>")) < 2

@@ -35,7 +35,7 @@ var plainETag = regexp.MustCompile(`^[0-9a-f]{32}$`)
 
 // openVersion returns an object.Adoption for importing v. The data is streamed from the source as
 // the engine stores it. The caller must call closeBody when finished.
-func (r *remote) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, closeBody func(), err error) {
+func (r *s3Source) openVersion(ctx context.Context, bucket string, v *version) (a *object.Adoption, closeBody func(), err error) {
 	a = &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, DeleteMarker: v.Marker, Modified: v.Modified, ETag: v.ETag, Size: v.Size}
 	if v.Marker {
 		return a, func() {}, nil
@@ -114,7 +114,7 @@ func bodyOpener(res *http.Response) func(context.Context) (io.ReadCloser, int64,
 }
 
 // getObject requests a version, or one of its parts if part is positive.
-func (r *remote) getObject(ctx context.Context, bucket string, v *version, part int) (*http.Response, error) {
+func (r *s3Source) getObject(ctx context.Context, bucket string, v *version, part int) (*http.Response, error) {
 	q := url.Values{"versionId": {v.Name}}
 	if part > 0 {
 		q.Set("partNumber", strconv.Itoa(part))
@@ -139,7 +139,7 @@ func (r *remote) getObject(ctx context.Context, bucket string, v *version, part 
 }
 
 // requestHeaders returns the headers for a GET or HEAD request for v.
-func (r *remote) requestHeaders(v *version) (http.Header, error) {
+func (r *s3Source) requestHeaders(v *version) (http.Header, error) {
 	h := http.Header{"X-Amz-Checksum-Mode": {"ENABLED"}}
 	if v.Null { // a client can overwrite a null version at any time
 		h.Set("If-Match", `"`+v.ETag+`"`)
@@ -159,7 +159,7 @@ func (r *remote) requestHeaders(v *version) (http.Header, error) {
 }
 
 // headObject returns the response headers of a HEAD request for v.
-func (r *remote) headObject(ctx context.Context, bucket string, v *version) (http.Header, error) {
+func (r *s3Source) headObject(ctx context.Context, bucket string, v *version) (http.Header, error) {
 	h, err := r.requestHeaders(v)
 	if err != nil {
 		return nil, err
@@ -175,7 +175,7 @@ func isETagMD5(h http.Header) bool {
 
 // loadAttributes sets the attributes of dst from the response headers h. If the version has tags,
 // it also fetches them.
-func (r *remote) loadAttributes(ctx context.Context, bucket string, v *version, h http.Header, dst *object.Adoption) error {
+func (r *s3Source) loadAttributes(ctx context.Context, bucket string, v *version, h http.Header, dst *object.Adoption) error {
 	dst.Attributes = parseAttributes(h)
 	if h.Get("X-Amz-Server-Side-Encryption") != "" {
 		dst.SSE = seal.SSE{Method: seal.SSES3}
@@ -190,7 +190,7 @@ func (r *remote) loadAttributes(ctx context.Context, bucket string, v *version, 
 	return nil
 }
 
-func (r *remote) fetchTags(ctx context.Context, bucket string, v *version) (string, error) {
+func (r *s3Source) fetchTags(ctx context.Context, bucket string, v *version) (string, error) {
 	text, err := r.DoDocument(ctx, http.MethodGet, bucket, v.Key, url.Values{"tagging": {""}, "versionId": {v.Name}}, nil)
 	if err != nil {
 		return "", err

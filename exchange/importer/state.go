@@ -15,7 +15,11 @@ type Source struct {
 	CA        string    `json:"ca,omitempty"` // PEM certificates; empty selects the system roots
 	AccessKey string    `json:"access_key"`
 	Added     time.Time `json:"added"`
-	Sealed    []byte    `json:"sealed,omitempty"` // encrypted secret key
+	Sealed    []byte    `json:"sealed,omitempty"` // encrypted secret key, or master key of the drives
+	// Drives lists the directories of a MinIO that is read without its server. URL then identifies
+	// the deployment.
+	Drives  []string `json:"drives,omitempty"`
+	InPlace bool     `json:"in_place,omitempty"` // the source is on this cluster's own drives
 }
 
 // Job states.
@@ -46,6 +50,10 @@ type Job struct {
 	// Switching, the field instead holds the time at which the final pass ended, or zero if that
 	// pass is running.
 	Switched time.Time `json:"switched,omitzero"`
+	// MayHideObjects is set if the source is a MinIO server, whose listings omit the key a/b while
+	// the key a exists.
+	MayHideObjects bool           `json:"may_hide_objects,omitempty"`
+	Takeover       *TakeoverState `json:"takeover,omitempty"` // set if the source is on this cluster's drives
 }
 
 // isOpeningBuckets reports whether the final pass has ended and the buckets are being opened for
@@ -78,6 +86,9 @@ type BucketState struct {
 	Total *PlannedBucket `json:"total,omitempty"`
 	// RepeatMs is the duration of the last uninterrupted pass that only had to copy changes.
 	RepeatMs int64 `json:"repeat_ms,omitempty"`
+	// Scan is the final pass of a takeover. Its failures are the keys that were skipped.
+	Scan  *Pass        `json:"scan,omitempty"`
+	Purge *BucketPurge `json:"purge,omitempty"`
 }
 
 // Pass holds the progress of one scan of a bucket.
@@ -93,7 +104,8 @@ type Pass struct {
 	After             string    `json:"after,omitempty"` // all keys up to and including this one are done
 	Keys              int64     `json:"keys"`            // keys compared
 	Seen              int64     `json:"seen"`            // number of source versions of the compared keys
-	Versions          int64     `json:"versions"`        // versions copied
+	SeenBytes         int64     `json:"seen_bytes,omitempty"`
+	Versions          int64     `json:"versions"` // versions copied
 	Bytes             int64     `json:"bytes"`
 	Removed           int64     `json:"removed"`  // versions deleted because the source no longer has them
 	Customer          int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
@@ -112,6 +124,9 @@ type Remaining struct {
 	Customer int64     `json:"customer"` // SSE-C versions, copied only when a client reads them
 	Counted  time.Time `json:"counted"`
 	Failures []Failure `json:"failures,omitempty"` // a sample of the failed copies
+
+	CustomerBytes int64 `json:"customer_bytes,omitempty"`
+	NoRoom        bool  `json:"no_room,omitempty"` // a takeover lacks the space to convert some versions
 }
 
 // Failure describes a key that could not be copied.
@@ -125,6 +140,7 @@ func (p *Pass) addResult(history *keyHistory, result *keyResult) {
 	p.Keys++
 	p.Seen += int64(len(history.versions))
 	for i := range history.versions {
+		p.SeenBytes += history.versions[i].Size
 		if !history.versions[i].keepsID() {
 			p.Renamed++
 		}

@@ -23,7 +23,7 @@ const maxSwitchCopySize = 1 << 20
 
 // buildStub returns an object.Adoption for a version whose data stays at the source for now. The
 // objectLock argument specifies whether the bucket has object lock enabled.
-func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objectLock bool) (*object.Adoption, error) {
+func (r *s3Source) buildStub(ctx context.Context, bucket string, v *version, objectLock bool) (*object.Adoption, error) {
 	a := &object.Adoption{Key: v.Key, ID: v.ID, Null: v.Null, Modified: v.Modified, ETag: v.ETag, Size: v.Size,
 		Origin: &metapb.Origin{Source: r.name, Version: v.Name}}
 	h, err := r.headObject(ctx, bucket, v)
@@ -43,7 +43,7 @@ func (r *remote) buildStub(ctx context.Context, bucket string, v *version, objec
 
 // attributesWithoutKey returns the attributes of an SSE-C object that can be read without the
 // customer key.
-func (r *remote) attributesWithoutKey(ctx context.Context, bucket string, v *version, objectLock bool) (a object.Attributes, err error) {
+func (r *s3Source) attributesWithoutKey(ctx context.Context, bucket string, v *version, objectLock bool) (a object.Attributes, err error) {
 	tags, err := r.fetchTags(ctx, bucket, v)
 	if err != nil && !client.IsCode(err, "NoSuchTagSet") {
 		return a, err
@@ -61,7 +61,7 @@ func (r *remote) attributesWithoutKey(ctx context.Context, bucket string, v *ver
 
 // fetchLockHeaders fetches the retention and legal hold of a version and sets the equivalent
 // headers in h.
-func (r *remote) fetchLockHeaders(ctx context.Context, bucket string, v *version, h http.Header) error {
+func (r *s3Source) fetchLockHeaders(ctx context.Context, bucket string, v *version, h http.Header) error {
 	for _, what := range []string{"retention", "legal-hold"} {
 		text, err := r.DoDocument(ctx, http.MethodGet, bucket, v.Key, url.Values{what: {""}, "versionId": {v.Name}}, nil)
 		if client.IsCode(err, "NoSuchObjectLockConfiguration", "ObjectLockConfigurationNotFoundError", "InvalidRequest") {
@@ -92,7 +92,10 @@ func (r *remote) fetchLockHeaders(ctx context.Context, bucket string, v *version
 // returns a warning if tags are unreadable. If locks are unreadable, it returns an error, which
 // blocks the import.
 func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (warnings []string, err error) {
-	page, err := r.ListVersions(ctx, bucket, client.VersionsQuery(""))
+	if r.s3 == nil {
+		return nil, nil
+	}
+	page, err := r.s3.ListVersions(ctx, bucket, client.VersionsQuery(""))
 	if err != nil {
 		return nil, err
 	}
@@ -101,14 +104,14 @@ func (r *remote) checkTagAndLockAccess(ctx context.Context, bucket string) (warn
 		return nil, nil
 	}
 	v := new(newVersion(&page.Versions[n]))
-	if _, err := r.fetchTags(ctx, bucket, v); permissionError(err, "") != nil {
+	if _, err := r.s3.fetchTags(ctx, bucket, v); permissionError(err, "") != nil {
 		warnings = append(warnings, fmt.Sprintf("object tags: %v", permissionError(err, policy.GetObjectTagging+" or "+policy.GetObjectVersionTagging)))
 	}
 	lock := objectLockSetting()
 	if f, err := r.fetchSetting(ctx, bucket, &lock); err != nil || f.text == nil {
 		return warnings, err
 	}
-	err = r.fetchLockHeaders(ctx, bucket, v, http.Header{})
+	err = r.s3.fetchLockHeaders(ctx, bucket, v, http.Header{})
 	if refused := permissionError(err, policy.GetObjectRetention+" or "+policy.GetObjectLegalHold); refused != nil {
 		return warnings, fmt.Errorf("reading Object Lock settings: %w", refused)
 	}

@@ -72,13 +72,16 @@ func (r *jobRunner) openBucket(ctx context.Context, state *BucketState) error {
 		return err
 	}
 	err = r.retryWhileUnavailable(ctx, state, func() error { return r.importFinalSettings(ctx, state) })
-	if err != nil && r.currentJob().Force && ctx.Err() == nil {
+	if job := r.currentJob(); err != nil && job.Force && job.Takeover == nil && ctx.Err() == nil {
 		state.Settings, err = union(state.Settings, []string{fmt.Sprintf("lifecycle, notification, logging, replication or quota: %v", err)}), nil
 	}
 	if err != nil {
 		return err
 	}
 	state.WaitReason = ""
+	if r.currentJob().Takeover != nil {
+		state.Scan = state.Last
+	}
 	if err := r.i.saveBucketState(ctx, state); err != nil { // save first, so that the bucket's stubs are backfilled later
 		return err
 	}

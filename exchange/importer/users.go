@@ -132,7 +132,7 @@ func (i *Importer) checkUsersUpToDate(ctx context.Context, from *remote) error {
 	return nil
 }
 
-func (r *remote) exportMinIOUsers(ctx context.Context) (*minioExport, error) {
+func (r *s3Source) exportMinIOUsers(ctx context.Context) (*minioExport, error) {
 	text, err := r.DoDocument(ctx, http.MethodGet, "minio", "admin/v3/export-iam", url.Values{}, nil)
 	if err != nil {
 		return nil, err

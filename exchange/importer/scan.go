@@ -1,0 +1,175 @@
+package importer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"holdfast/cluster/jobs"
+	"holdfast/exchange/miniodisk"
+)
+
+const (
+	// scanParallel is the number of keys that a scan stores concurrently. Stubs need little memory,
+	// and concurrent commands share a disk sync.
+	scanParallel = 256
+	// maxNotes and maxNoteLen keep the notes of a takeover within the size limit of a document.
+	maxNotes, maxNoteLen = 100, 400
+	// takeoverRetry is the pause after an error that may be temporary.
+	takeoverRetry = 2 * time.Second
+)
+
+// errNeedsForce is part of the error of a scan that has ended, but could not import everything.
+var errNeedsForce = errors.New("correct this in MinIO, or continue without it: " + forceCommand)
+
+// isScanned reports whether a takeover's scan can skip a bucket, because an earlier attempt has
+// completed it.
+func (j *Job) isScanned(s *BucketState) bool {
+	return j.Takeover != nil && j.State == Switching && s.Last != nil && !s.Current.Ended.IsZero() &&
+		s.Last.SwitchRequestedAt.Equal(j.SwitchRequestedAt) && s.Last.Failed == 0 && len(takeoverBlockers(s)) == 0
+}
+
+// scan runs the final pass of a takeover, and returns nil if the buckets may be opened. It replaces
+// *job with the current job.
+func (r *jobRunner) scan(ctx context.Context, job *Job) error {
+	if err := r.beginScan(ctx, job); err != nil || job.isPastFinalPass() {
+		return err
+	}
+	blockers, err := r.takeOverUsers(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := r.runRound(ctx, job); err != nil {
+		return fmt.Errorf("%w; to continue without a bucket, run: holdfast admin import skip %s BUCKET", err, job.Source)
+	}
+	if job.Takeover.hasRunSince(r.from.drives.volume.Marks(ctx)) {
+		return errors.New("the drives changed during the scan; stop MinIO")
+	}
+	states, err := r.i.loadBucketStates(ctx, job.Source)
+	if err != nil {
+		return err
+	}
+	for _, name := range job.Buckets {
+		preview, _, err := r.i.previewSettings(ctx, r.from, name)
+		s := states[name]
+		if err != nil || s == nil || s.Current.Ended.IsZero() {
+			return cmp.Or(err, fmt.Errorf("the result for bucket %s was not saved", name))
+		}
+		blockers = append(blockers, union(takeoverBlockers(s), takeoverBlockers(preview))...)
+		if p := &s.Current; p.Failed > 0 {
+			blockers = append(blockers, fmt.Sprintf("bucket %s: %d of its keys, such as %q: %s", name, p.Failed, p.Failures[0].Key, p.Failures[0].Reason))
+		}
+	}
+	if len(blockers) > 0 && !job.Force {
+		return fmt.Errorf("cannot import everything: %s; %w", strings.Join(limitNotes(blockers, maxFailures), "; "), errNeedsForce)
+	}
+	return nil
+}
+
+// beginScan records the buckets and the marks of the drives. If MinIO has run since an earlier
+// attempt, it restarts the scan with a full comparison.
+func (r *jobRunner) beginScan(ctx context.Context, job *Job) error {
+	if err := r.connect(ctx, job.Source); err != nil {
+		return err
+	}
+	if prepare := r.i.cfg.Takeover.Prepare; prepare != nil {
+		if err := prepare(ctx, r.from.drives.volume); err != nil {
+			return err
+		}
+		if err := r.connect(ctx, job.Source); err != nil { // more nodes may have joined
+			return err
+		}
+	}
+	marks := r.from.drives.volume.Marks(ctx)
+	names, err := r.from.bucketNames(ctx)
+	if err != nil {
+		return err
+	}
+	current, err := r.i.modifyJob(ctx, job.Source, func(j *Job) (err error) {
+		if j.isPastFinalPass() {
+			return nil
+		}
+		if j.Takeover.hasRunSince(marks) {
+			j.SwitchRequestedAt, err = r.i.newRequestTimestamp(ctx, j.Source)
+			j.VerifyRequestedAt, j.Force = j.SwitchRequestedAt, false
+		}
+		j.Takeover.Marks = marks
+		j.Buckets = slices.DeleteFunc(union(j.Buckets, names), func(name string) bool { return slices.Contains(j.Skipped, name) })
+		return err
+	})
+	if err == nil {
+		*job = *current
+	}
+	return err
+}
+
+// takeOverUsers imports MinIO's users, and checks its server settings. It returns the losses that
+// the operator must accept.
+func (r *jobRunner) takeOverUsers(ctx context.Context) (lost []string, err error) {
+	export, exportErr := r.from.exportMinIOUsers(ctx)
+	for _, err := range []error{exportErr, r.from.drives.volume.CheckConfig(ctx)} {
+		if errors.Is(err, miniodisk.ErrUnavailable) {
+			return nil, err
+		} else if err != nil {
+			lost = append(lost, err.Error())
+		}
+	}
+	users := &ImportedUsers{}
+	if export != nil {
+		if users, err = r.i.syncMinIOUsers(ctx, r.from, export, r.i.cfg.Root.AccessKey, false); err != nil {
+			return nil, err
+		}
+	}
+	lost = append(lost, users.Blockers...)
+	notes := slices.DeleteFunc(users.Notes, func(note string) bool { return slices.Contains(lost, note) })
+	_, err = r.i.modifyJob(ctx, r.from.name, func(j *Job) error {
+		j.Takeover.Lost, j.Takeover.Notes = limitNotes(lost, maxNotes), limitNotes(notes, maxNotes)
+		return nil
+	})
+	return lost, err
+}
+
+// takeoverBlockers returns the lost settings of a bucket that stop a takeover. Unlike an import, a
+// takeover may run unattended, so these include replication.
+func takeoverBlockers(state *BucketState) (blockers []string) {
+	for _, s := range bucketSettings() {
+		for _, text := range state.Settings {
+			if (s.required || s.critical || s.name == "replication") && strings.HasPrefix(text, s.name+": ") {
+				blockers = append(blockers, fmt.Sprintf("bucket %s: %s", state.Bucket, text))
+			}
+		}
+	}
+	return blockers
+}
+
+// limitNotes returns the first n notes, shortened to maxNoteLen, and the number of the others.
+func limitNotes(notes []string, n int) (limited []string) {
+	for _, note := range notes[:min(n, len(notes))] {
+		limited = append(limited, fmt.Sprintf("%.*s", maxNoteLen, note))
+	}
+	if len(notes) > n {
+		limited = append(limited, fmt.Sprintf("and %d more", len(notes)-n))
+	}
+	return limited
+}
+
+// recordWait stores the error of a scan or purge for the status, or clears it. It returns cause.
+func (r *jobRunner) recordWait(ctx context.Context, cause error) error {
+	reason := ""
+	if cause != nil {
+		if reason = cause.Error(); !errors.Is(cause, errNeedsForce) {
+			jobs.RunAgainIn(ctx, min(takeoverRetry, r.i.cfg.PassInterval))
+		}
+	}
+	_, err := r.i.modifyJob(ctx, TakeoverSource, func(j *Job) error {
+		if j.Takeover != nil {
+			j.Takeover.Waiting = reason
+		}
+		return nil
+	})
+	return cmp.Or(cause, err)
+}
