@@ -4,6 +4,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"path/filepath"
+	"slices"
 
 	"holdfast/exchange/importer"
 	"holdfast/identity/policy"
@@ -31,6 +33,22 @@ type ImportSource struct {
 	URL    string `query:"url"`
 	Region string `query:"region"`
 	SourceKeys
+}
+
+// ImportDrives is the request of AddImportDrives.
+type ImportDrives struct {
+	Source    string   `query:"source" json:"-"`
+	Drives    []string `json:"drives"`               // absolute paths on the nodes
+	MasterKey string   `json:"master_key,omitempty"` // the value of MINIO_KMS_SECRET_KEY
+}
+
+func (d *ImportDrives) formatBody() ([]byte, error) { return json.Marshal(d) }
+
+func (d *ImportDrives) parseBody(text []byte) error {
+	if json.Unmarshal(text, d) != nil || len(d.Drives) == 0 || slices.ContainsFunc(d.Drives, func(dir string) bool { return !filepath.IsAbs(dir) }) {
+		return errors.New("invalid request body: want JSON with drives, a list of absolute paths")
+	}
+	return nil
 }
 
 // SourceRef identifies the source of an import or of replication.
@@ -74,6 +92,7 @@ func importRoutes() []*route {
 	return []*route{
 		ListImports.route, AddImportSource.route, ListImportSources.route, PlanImport.route, PlanImportBehavior.route, PlanUserImport.route,
 		ImportUsers.route, StartImport.route, StopImport.route, SkipImport.route, VerifyImport.route, SwitchImport.route, FinishImport.route,
+		AddImportDrives.route, PurgeImport.route,
 	}
 }
 
@@ -87,6 +106,12 @@ var AddImportSource = declare("POST imports/sources/add", policy.AdminImportBuck
 	func(ctx context.Context, c *call, r ImportSource) (*importer.Source, error) {
 		return c.cfg.Imports.AddSource(ctx, importer.Source{Name: r.Source, URL: r.URL, Region: r.Region, CA: r.CA, AccessKey: r.AccessKey}, r.SecretKey)
 	})
+
+// AddImportDrives saves the drives of a stopped MinIO as a source. Only root may call it, because
+// it reads the nodes' file systems.
+var AddImportDrives = declare("POST imports/sources/add-drives", "", func(ctx context.Context, c *call, r ImportDrives) (*importer.Source, error) {
+	return c.cfg.Imports.AddSource(ctx, importer.Source{Name: r.Source, Drives: r.Drives}, r.MasterKey)
+})
 
 // ListImportSources returns the stores to import from.
 var ListImportSources = declare("GET imports/sources", policy.AdminImportBuckets, func(ctx context.Context, c *call, _ None) ([]importer.Source, error) {
@@ -141,6 +166,11 @@ var VerifyImport = declare("POST imports/verify", policy.AdminImportBuckets, fun
 // SwitchImport starts the final pass, after which the buckets are writable.
 var SwitchImport = declare("POST imports/switch", policy.AdminImportBuckets, func(ctx context.Context, c *call, r ImportSwitch) (*importer.Job, error) {
 	return c.cfg.Imports.Switch(ctx, r.Source, r.Force, r.Compare)
+})
+
+// PurgeImport starts to delete the files of a MinIO whose drives this cluster has taken over.
+var PurgeImport = declare("POST imports/purge", policy.AdminImportBuckets, func(ctx context.Context, c *call, r SourceRef) (*importer.Job, error) {
+	return c.cfg.Imports.Purge(ctx, r.Source)
 })
 
 // FinishImport removes an import and its source.

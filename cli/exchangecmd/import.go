@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -32,7 +33,10 @@ func newImportCmd(cli *session.CLI) *cobra.Command {
   5. At the same time, run "holdfast admin import switch". It makes a final pass and then enables
      writes.
 
-The old store is never modified. The imported buckets are read-only for clients until step 5.`,
+The old store is never modified. The imported buckets are read-only for clients until step 5.
+
+A server in MinIO mode that starts on MinIO's drives imports them automatically, as the source
+"minio". Only "status", "purge" and "finish" are needed then.`,
 		`  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem
   holdfast admin import plan old
   holdfast admin import users old
@@ -42,7 +46,7 @@ The old store is never modified. The imported buckets are read-only for clients 
   holdfast admin import verify old
   holdfast admin import finish old`,
 		newImportSourceCmd(cli), newImportPlanCmd(cli), newImportUsersCmd(cli), newImportStartCmd(cli), newImportStatusCmd(cli),
-		newImportStopCmd(cli), newImportSkipCmd(cli), newImportSwitchCmd(cli), newImportVerifyCmd(cli), newImportFinishCmd(cli))
+		newImportStopCmd(cli), newImportSkipCmd(cli), newImportSwitchCmd(cli), newImportVerifyCmd(cli), newImportPurgeCmd(cli), newImportFinishCmd(cli))
 }
 
 func newImportSourceCmd(cli *session.CLI) *cobra.Command {
@@ -52,6 +56,7 @@ func newImportSourceCmd(cli *session.CLI) *cobra.Command {
 
 func newImportSourceAddCmd(cli *session.CLI) *cobra.Command {
 	var address, credentials, ca, region string
+	var drives []string
 	cmd := &cobra.Command{
 		Use: "add NAME", Short: "Add a store to import from",
 		Long: `Sends a test request to a store, then saves its URL and credentials. Replaces any existing source
@@ -61,13 +66,22 @@ The credentials file must have mode 0600 and set either MINIO_ROOT_USER and MINI
 AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. The credentials need permission to list and read every
 bucket you want to import. For a Holdfast source, use its root credentials.
 
+With --drives, the source is the drives of a stopped MinIO. They can be read-only, and must be
+mounted at the same paths on every node. This is the better source: it includes SSE-C objects, and
+the objects that MinIO omits from listings. The credentials file then only needs to set
+MINIO_KMS_SECRET_KEY, if MinIO had a master key.
+
 In this command, --credentials-file, --ca and --region apply to the source. To set them for this
 cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA and HOLDFAST_REGION.`,
-		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem",
+		Example: "  holdfast admin import source add old --url https://minio:9000 --credentials-file old.env --ca old-ca.pem\n" +
+			"  holdfast admin import source add old --drives '/mnt/old{1...4}'",
 	}
 	connected := false
 	send := cli.WithSession(func(ctx context.Context, s *session.Session, args []string) error {
 		connected = true
+		if len(drives) > 0 {
+			return addDriveSource(ctx, s, args[0], drives, credentials)
+		}
 		if strings.ContainsAny(address, "@?") { // the address is sent in the query, which proxies log
 			return errors.New("--url must not contain a user, password or query; provide credentials with --credentials-file")
 		}
@@ -76,11 +90,12 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 			return err
 		}
 		source := admin.ImportSource{Source: args[0], URL: address, Region: region, SourceKeys: keys}
-		return session.Report(ctx, s, admin.AddImportSource, source, func(added *importer.Source) string {
-			return fmt.Sprintf("Added source %s (%s).", added.Name, added.URL)
-		})
+		return session.Report(ctx, s, admin.AddImportSource, source, formatAddedSource)
 	})
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if (address == "") == (len(drives) == 0) || address != "" && credentials == "" {
+			return errors.New("specify either --url and --credentials-file, or --drives")
+		}
 		// This command shadows some of the shared flags with its own. Read the shared flags from
 		// the environment instead.
 		for up := cmd.Parent(); up != nil; up = up.Parent() {
@@ -102,8 +117,32 @@ cluster, use the environment variables HOLDFAST_CREDENTIALS_FILE, HOLDFAST_CA an
 	cmdline.PathVar(cmd.Flags(), &credentials, "credentials-file", "", "`file` with the access key and secret key of the store, mode 0600")
 	cmdline.PathVar(cmd.Flags(), &ca, "ca", "", "PEM `file` with the store's CA certificates (default: the system CAs)")
 	cmd.Flags().StringVar(&region, "region", "us-east-1", "region of the store, used to sign requests")
-	cmdline.RequireFlags(cmd, "url", "credentials-file")
+	cmd.Flags().StringArrayVar(&drives, "drives", nil, "`directory` of one of MinIO's drives on the nodes, or a range such as /mnt/old{1...4}; can be repeated")
 	return cmd
+}
+
+func formatAddedSource(s *importer.Source) string {
+	return fmt.Sprintf("Added source %s (%s).", s.Name, display.Printable(s.URL))
+}
+
+func addDriveSource(ctx context.Context, s *session.Session, name string, patterns []string, credentialsFile string) (err error) {
+	request := admin.ImportDrives{Source: name}
+	for _, pattern := range patterns {
+		dirs, err := cmdline.ExpandRanges(pattern)
+		if err != nil {
+			return fmt.Errorf("--drives: %w", err)
+		}
+		if !strings.HasPrefix(pattern, "/") {
+			return fmt.Errorf("--drives must be an absolute path on the nodes, got %q", pattern)
+		}
+		request.Drives = append(request.Drives, dirs...)
+	}
+	if credentialsFile != "" {
+		if request.MasterKey, err = secret.LoadMinIOMasterKey(credentialsFile); err != nil {
+			return err
+		}
+	}
+	return session.Report(ctx, s, admin.AddImportDrives, request, formatAddedSource)
 }
 
 func loadSourceKeys(credentialsFile, caFile string) (keys admin.SourceKeys, err error) {
@@ -162,6 +201,9 @@ func newImportPlanCmd(cli *session.CLI) *cobra.Command {
 				if len(all[i].Blockers) > 0 {
 					fmt.Fprintf(s.Out, "\n%s: the switch requires --force until these settings are fixed\n", all[i].Name)
 				}
+			}
+			if slices.ContainsFunc(all, func(b importer.PlannedBucket) bool { return b.MayHideObjects }) {
+				fmt.Fprint(s.Out, "\n"+hiddenObjectsWarning)
 			}
 			if changes, err := admin.PlanImportBehavior.Call(ctx, s.Client, admin.SourceRef{Source: args[0]}); err != nil {
 				fmt.Fprintf(s.Out, "\nThe server settings were not compared: %s\n", display.Printable(err.Error()))
@@ -232,9 +274,12 @@ them.`,
 func newImportStopCmd(cli *session.CLI) *cobra.Command {
 	return cli.Command(&cobra.Command{
 		Use: "stop SOURCE", Short: "Pause an import", Example: "  holdfast admin import stop old",
-		Long: "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\".",
+		Long: "Pauses an import. Objects that have already been copied are kept. To resume, run\n\"holdfast admin import start\". During a purge, the command cancels the purge.",
 	}, func(ctx context.Context, s *session.Session, args []string) error {
 		return session.Report(ctx, s, admin.StopImport, admin.SourceRef{Source: args[0]}, func(j *importer.Job) string {
+			if j.Takeover != nil {
+				return "The purge is canceled."
+			}
 			return fmt.Sprintf("The import from %s is %s.", j.Source, j.State)
 		})
 	})
@@ -302,8 +347,13 @@ Fails if the data of any imported object still exists only in the old store.`,
 	}
 	abandon := cmdline.Bool(cmd, "abandon", "end the import now: keep the copied objects, enable writes, and lose access to data that exists only at the source")
 	return cli.Command(cmd, func(ctx context.Context, s *session.Session, args []string) error {
+		warning := ""
+		// A source can exist without an import. FinishImport reports any other error.
+		if all, _ := admin.ListImports.Call(ctx, s.Client, admin.SourceRef{Source: args[0]}); len(all) > 0 && all[0].MayHideObjects {
+			warning = hiddenObjectsWarning
+		}
 		return session.Report(ctx, s, admin.FinishImport, admin.ImportEnd{Source: args[0], Abandon: *abandon}, func(map[string]bool) string {
-			return "Removed source " + args[0] + " and its import."
+			return warning + "Removed source " + args[0] + " and its import."
 		})
 	})
 }

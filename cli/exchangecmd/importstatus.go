@@ -28,8 +28,9 @@ After the switch, AT SOURCE is the number of versions whose data is still being 
 read them, because the data is fetched from the source.
 
 SSE-C is the number of versions at the source that are encrypted with a customer-provided key. Only
-the client has that key, so each version is copied when a client reads it. If the source is a
-Holdfast cluster and was added with root credentials, these versions are copied without their keys.`,
+the client has that key, so each version is copied when a client reads it. If the source is
+MinIO's drives, or a Holdfast cluster that was added with root credentials, these versions are copied
+without their keys.`,
 		Example: "  holdfast admin import status\n  holdfast admin import status old --watch",
 	}
 	watch := cmdline.Bool(cmd, "watch", "refresh the output until you press Ctrl-C")
@@ -86,6 +87,10 @@ func watchImport(ctx context.Context, s *session.Session, source string, isDone 
 // printImport prints the status of one import. The estimator tracks the transfer rate across calls,
 // and is nil if the status is printed only once.
 func printImport(w *display.Screen, st *importer.Status, estimator *display.RateEstimator) {
+	if st.Takeover != nil {
+		printTakeover(w, st)
+		return
+	}
 	state := st.State
 	switch st.State {
 	case importer.Switched:
@@ -150,6 +155,9 @@ func printImport(w *display.Screen, st *importer.Status, estimator *display.Rate
 		for _, x := range failures {
 			fmt.Fprintf(w, "\n%s/%s: %s\n", m.Bucket, display.Printable(x.Key), display.Printable(x.Reason))
 		}
+	}
+	if st.MayHideObjects {
+		fmt.Fprint(w, "\n"+hiddenObjectsWarning)
 	}
 	fmt.Fprintln(w)
 }

@@ -85,6 +85,13 @@ func (c *settingDiffCounts) summary() (text string) {
 	return text
 }
 
+// hiddenObjectsWarning is shown for every import from a MinIO server, since no request reveals
+// whether it has such objects.
+const hiddenObjectsWarning = `MinIO does not list an object a/b while an object or delete marker a exists. Such objects are not
+imported, so keep MinIO's drives. To get every object, import from the drives instead:
+"holdfast admin import source add --drives".
+`
+
 // formatVerifyResult summarizes the result of "import verify".
 func formatVerifyResult(st *importer.Status) string {
 	var all importer.Pass
@@ -94,7 +101,9 @@ func formatVerifyResult(st *importer.Status) string {
 		m, p := &st.BucketStates[i], st.BucketStates[i].Verified
 		settings.add(m.DifferingSettings)
 		all.Seen, all.Updated, all.Missing, all.Failed = all.Seen+p.Seen, all.Updated+p.Updated, all.Missing+p.Missing, all.Failed+p.Failed
-		if m.Remaining != nil {
+		if versions, _ := m.Unconverted(); st.Takeover != nil {
+			atSource += versions
+		} else if m.Remaining != nil {
 			atSource, all.Customer = atSource+m.Remaining.Versions, all.Customer+m.Remaining.Customer
 		} else {
 			all.Customer += p.Customer
@@ -115,6 +124,8 @@ func formatVerifyResult(st *importer.Status) string {
 	switch {
 	case all.Missing+all.Failed+all.Customer+atSource > 0 || settings.lost > 0 || st.All && len(st.Unselected) > 0:
 		return text + "The import is incomplete.\n"
+	case st.MayHideObjects:
+		return text + "Every version that the source lists has been imported. Unlisted objects were not checked.\n"
 	case settings.targets+settings.quotas+len(st.Unselected) > 0:
 		return text + "Everything else has been imported.\n"
 	case st.State != importer.Switched:
