@@ -129,6 +129,9 @@ func printHealthSummary(w *display.Screen, s *operations.Status) {
 	if s.Redundancy.LowerBound {
 		w.PrintField("", "this is a lower bound, because the state of some data is not known yet")
 	}
+	if s.Redundancy.ExcludesMinIOFiles {
+		w.PrintField("", "this does not apply to the data that is only in MinIO's files, which may tolerate less")
+	}
 	c := s.Capacity
 	away := ""
 	if c.Offline > 0 {

@@ -16,6 +16,7 @@ import (
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/vfs"
+	"holdfast/internal/wait"
 	"holdfast/meta/backup"
 	"holdfast/meta/raftgroup"
 )
@@ -32,6 +33,8 @@ const (
 	// requestPollInterval replaces checkInterval while a requested backup is incomplete, because a
 	// group can change its leader in the meantime.
 	requestPollInterval = 2 * time.Second
+	// completionPollInterval is how often BackUpNow checks the backups.
+	completionPollInterval = 500 * time.Millisecond
 )
 
 // Groups exports the groups that this node leads. It is implemented by *replica.Host.
@@ -202,6 +205,30 @@ func (j *Job) Start(ctx context.Context) (Request, error) {
 		return Request{}, kind.New(kind.Unavailable, "metabackup: no storage node responded")
 	}
 	return r, nil
+}
+
+// BackUpNow requests a new backup of every group, and waits until all are complete or one fails.
+func (j *Job) BackUpNow(ctx context.Context) error {
+	r, err := j.Start(ctx)
+	for idleSince := j.cfg.Now(); err == nil; err = wait.Sleep(ctx, completionPollInterval) {
+		inv, complete := j.collect(ctx), true
+		for group := range j.cfg.Groups.Groups() + 1 {
+			if g := inv.groupStatus(group); g.Last.Before(r.Time) {
+				if complete = false; g.Failure != nil && !g.Failure.Time.Before(r.Time) {
+					return fmt.Errorf("metabackup: back up group %d: %s", group, g.Failure.Error)
+				}
+			}
+		}
+		switch {
+		case complete:
+			return nil
+		case len(inv.running) > 0:
+			idleSince = j.cfg.Now()
+		case j.cfg.Now().Sub(idleSince) > checkInterval: // a restart discards the request
+			return kind.New(kind.Unavailable, "metabackup: the backup of some groups did not start")
+		}
+	}
+	return err
 }
 
 func later(a, b time.Time) time.Time {

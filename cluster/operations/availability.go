@@ -14,7 +14,11 @@ import (
 
 // Availability reports whether enough drives are online to read all data, and to write new data. A
 // full drive counts as online.
-type Availability struct{ Reads, Writes bool }
+type Availability struct {
+	Reads, Writes bool
+	// NeedsMinIOFiles is set if Reads does not cover some data, which is in this node's MinIO files.
+	NeedsMinIOFiles bool
+}
 
 // DataAvailability returns the availability of evenly spread data according to this node's View. It
 // sends no requests, and does not cover the metadata.
@@ -82,7 +86,8 @@ func (o *Operator) checkStop(ctx context.Context) Availability {
 	cs.DriveSet = shardmove.NewDriveSet(&after)
 	metadata := cs.checkQuorumsSurvive(stopped) == nil
 	return Availability{
-		Reads:  metadata && !data.unbounded && cs.weakest(shapes, driveDomain, nil, known) >= 0,
-		Writes: metadata && cs.hasWriteQuorum(),
+		Reads:           metadata && !data.unbounded && cs.weakest(shapes, driveDomain, nil, known) >= 0,
+		Writes:          metadata && cs.hasWriteQuorum(),
+		NeedsMinIOFiles: o.dependsOnMinIOFiles(ctx, cs.nodeDrives(o.cfg.Node)...),
 	}
 }

@@ -8,7 +8,7 @@ import (
 )
 
 func TestAvailabilityNowAndAfterStop(t *testing.T) {
-	all, none := Availability{true, true}, Availability{}
+	all, none := Availability{Reads: true, Writes: true}, Availability{}
 	for name, c := range map[string]struct {
 		fault      fault
 		now, after Availability

@@ -51,6 +51,7 @@ func (o *Operator) applyChange(ctx context.Context, decide func(cs *clusterState
 		if err == nil && c.Changed {
 			o.awaitLayoutChange(ctx)
 		}
+		o.warnAboutMinIOFiles(ctx, p, &c)
 		return c, asRejection(err)
 	}
 }

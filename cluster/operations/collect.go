@@ -28,6 +28,8 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	go func() { usage <- o.querySchemeUsage(ctx, v.Level) }()
 	checked, leaderless := make(chan health.List, 1), p.metadataTolerance(driveDomain) < 0
 	go func() { checked <- o.runCheck(ctx, leaderless) }()
+	unconverted, drives := make(chan bool, 1), p.filterDrives(func(*cluster.DriveView) bool { return true })
+	go func() { unconverted <- o.dependsOnMinIOFiles(ctx, drives...) }()
 	recovered := make(chan recoveryCheck, 1)
 	go func() { recovered <- o.checkRecoveries(ctx, p) }()
 	reports := o.collectReports(ctx, p)
@@ -47,6 +49,7 @@ func (o *Operator) collectStatus(ctx context.Context) Status {
 	s.Jobs = mergeJobs(reports)
 	p.data = p.inspectData(reports)
 	s.Redundancy, s.survivesNodeLoss = p.redundancy(s.Repair.Queued), p.survivesNodeLoss()
+	s.Redundancy.ExcludesMinIOFiles = <-unconverted
 	for i := range reports {
 		s.RepairedDrives += reports[i].Healed
 		s.Redundancy.CorruptDrives += len(reports[i].Corrupt)

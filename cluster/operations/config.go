@@ -88,8 +88,10 @@ type Config struct {
 	Healed func() int64
 	// Condition, if not nil, returns this node's health details.
 	Condition func() Condition
-	// Check, if not nil, returns the problems of event delivery and replication.
+	// Check, if not nil, returns the problems of event delivery, replication and the takeover.
 	Check func(context.Context) (health.List, error)
+	// MinIOFiles is nil unless the cluster was formed on MinIO's drives.
+	MinIOFiles *MinIOFiles
 	// History, if not nil, returns this node's request samples for the last hour.
 	History func() []telemetry.Sample
 	// ReplicationStats, if not nil, returns this node's bucket replication counters since startup.

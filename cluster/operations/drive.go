@@ -31,6 +31,9 @@ func (o *Operator) DrainDrive(ctx context.Context, name string) (Change, error) 
 		case d.State == metapb.Drive_DRAINING:
 			return p.newDriveChange(d, false, state, "is already being drained"), nil
 		}
+		if err := o.checkMinIOFiles(ctx, p, d); err != nil {
+			return Change{}, err
+		}
 		leaving := map[id.Drive]bool{d.ID: true}
 		if p.Disposition(d.ID) == shardmove.Staying {
 			if err := p.checkEnoughDrives(leaving); err != nil {
@@ -157,6 +160,9 @@ func (o *Operator) checkSafeToLose(ctx context.Context, cs *clusterState, drives
 	lost := map[id.Drive]bool{}
 	for _, d := range drives {
 		lost[d.ID] = true
+	}
+	if err := o.checkMinIOFiles(ctx, cs, drives...); err != nil {
+		return nil, err
 	}
 	if err := cs.checkRemainingDrives(lost, true); err != nil {
 		return nil, err

@@ -27,6 +27,9 @@ func (o *Operator) DrainNode(ctx context.Context, name string) (Change, error) {
 		case n.State == metapb.Node_DRAINING:
 			return p.newNodeChange(n, false, StateDraining, "is already being drained"), nil
 		}
+		if err := o.checkMinIOFiles(ctx, p, p.nodeDrives(n.ID)...); err != nil {
+			return Change{}, err
+		}
 		leaving := p.drainableDrives(n)
 		if len(leaving) > 0 {
 			if err := p.checkEnoughDrives(leaving); err != nil {

@@ -189,6 +189,7 @@ func TestEveryProblemReachesJSONAndMetric(t *testing.T) {
 		health.ProxyUntrusted,
 		health.CopyRejected, health.ClockSkew, health.CertificateExpiring, health.CertificateInvalid, health.LimitTooLow, health.BootstrapFailed, health.PasswordWeak, health.LDAPFailing,
 		health.TargetFailing, health.ReplicationDenied, health.ReplicationRefused, health.MetadataCopyBlocked,
+		health.TakeoverWaiting, health.TakeoverIncomplete, health.MinIOUnconverted, health.MinIOFilesRemain,
 	} {
 		var found health.List
 		found.Add(code, health.Subject{}, "", "found")

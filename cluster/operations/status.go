@@ -161,6 +161,9 @@ type Redundancy struct {
 	// the cluster may tolerate more failures than MayFail reports. A read tolerance of 0 then does
 	// not promise that all data is readable.
 	LowerBound bool `json:"may_fail_is_lower_bound,omitempty"`
+	// ExcludesMinIOFiles is set while some data exists only in MinIO's files. Full and MayFail do not
+	// apply to that data.
+	ExcludesMinIOFiles bool `json:"excludes_minio_files,omitempty"`
 	// CorruptDrives is the number of drives whose metadata is corrupt and waiting to be rebuilt.
 	CorruptDrives int `json:"corrupt_drives,omitempty"`
 }

@@ -158,6 +158,8 @@ func (u *Upgrade) setMayStop(s *Status) {
 		if s.Rebalance.WaitingShards > 0 {
 			u.Wait = append(u.Wait, "some shards cannot move, because their drive is offline or no drive can accept them: bring drives back, add more, or free up space on full ones")
 		}
+	case s.Redundancy.ExcludesMinIOFiles:
+		u.Wait = []string{"reads could fail, because " + minioFilesReason}
 	case !s.survivesNodeLoss:
 		u.Wait = []string{"reads would fail, because the remaining nodes do not have enough of the data"}
 	}

@@ -81,6 +81,14 @@ const (
 	Other              Code = "other" // reported by release 0.4.0 or earlier
 )
 
+// Problems of a takeover of MinIO's drives.
+const (
+	TakeoverWaiting    Code = "takeover-waiting"
+	TakeoverIncomplete Code = "takeover-incomplete"
+	MinIOUnconverted   Code = "minio-unconverted"
+	MinIOFilesRemain   Code = "minio-files-remain"
+)
+
 // Severity tells how urgent a problem is.
 type Severity string
 
@@ -96,7 +104,7 @@ func (c Code) Severity() Severity {
 	switch c {
 	case QuorumLost, GroupLeaderless, DataUnavailable, WritesFailing, MetadataDriveFull, ObjectsLost, ObjectsCorrupt, ShardsInconsistent, CertificateInvalid:
 		return Critical
-	case NodeOverloaded, LinkSlow, DriveSlow, DriveReadErrors, PlacementLimited, CleanupNeeded:
+	case NodeOverloaded, LinkSlow, DriveSlow, DriveReadErrors, PlacementLimited, CleanupNeeded, MinIOFilesRemain:
 		return Notice
 	}
 	return Warning

@@ -111,6 +111,7 @@ export async function pollAdmin(session, what, signal) {
  * @property {{number: number, leader?: string, trouble?: string[]}[]} groups
  * @property {{full: boolean, below: number, away_drives: number, away_shards: number,
  *   lost_drives: number, corrupt_drives?: number, may_fail_is_lower_bound?: boolean,
+ *   excludes_minio_files?: boolean,
  *   may_fail: {drives: Tolerance, nodes?: Tolerance,
  *   zones?: Tolerance}}} redundancy
  * @property {{queued: number, failed_rebuilds: number, repair_after_seconds: number,

@@ -63,6 +63,9 @@ function Health({ status: s, was }) {
   if (s.redundancy.may_fail_is_lower_bound) {
     tolerances.push(t`This is a lower bound, because the state of some data is not known yet`);
   }
+  if (s.redundancy.excludes_minio_files) {
+    tolerances.push(t`This does not apply to the data that is only in the files of MinIO`);
+  }
   const used = total - away - free;
   return html`<div class="cards">
       <section class="card fact"><h2>Redundancy${was}</h2><p class=${full ? 'figure good' : 'figure warn'}>${full ? t`Full` : t`Reduced`}</p><p class="muted small">${full ? t`Every object has all of its shards.` : redundancy(s)}</p></section>
