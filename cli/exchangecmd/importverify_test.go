@@ -32,3 +32,12 @@ func TestFormatVerifyResult(t *testing.T) {
 		}
 	}
 }
+
+func TestVerifyOfMinIOClaimsOnlyListedVersions(t *testing.T) {
+	for _, state := range []string{importer.Copying, importer.Switched} {
+		got := formatVerifyResult(&importer.Status{Job: importer.Job{State: state, MayHideObjects: true}})
+		if strings.Contains(got, "Everything") || !strings.Contains(got, "Unlisted objects were not checked") {
+			t.Errorf("%s: %q", state, got)
+		}
+	}
+}

@@ -40,7 +40,7 @@ func (i *Importer) fetchFromDrives(
 	}
 	if requireLocal {
 		if err = i.fetchData(ctx, from, v, customerKey); errors.Is(err, errCustomerKeyRequired) {
-			err = kind.New(kind.SSECRequired, "MinIO compressed this SSE-C version; read it with its key to convert it")
+			err = kind.New(kind.SSECRequired, "this version from MinIO cannot be converted without its SSE-C key; read it with its key first")
 		}
 		return nil, err
 	}
@@ -51,7 +51,7 @@ func (i *Importer) fetchFromDrives(
 	}
 	o := &object.RemoteObject{Checksum: storedChecksum(stored), Multipart: stored.Multipart, SSE: storedSSE(stored)}
 	for _, p := range stored.Parts {
-		o.Parts = append(o.Parts, object.RemotePart{Number: p.Number, Size: p.Size})
+		o.Parts = append(o.Parts, object.RemotePart{Number: p.Number, Size: p.Size, Checksum: p.Checksum})
 	}
 	o.Read = func(ctx context.Context, off, n int64, w io.Writer) error {
 		return readStoredRange(ctx, stored, customerKey, off, n, w)

@@ -10,7 +10,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync/atomic"
 
 	"holdfast/exchange/client"
 	"holdfast/exchange/miniodisk"
@@ -25,20 +24,10 @@ var errSettingAbsent = errors.New("the setting is not configured")
 // volumeScheme precedes the deployment ID in the address of a source that consists of drives.
 const volumeScheme = "minio-drives:"
 
-// minCachedVersions is the number of versions from which a key's metadata is cached. Each lookup
-// decodes all versions, so converting a long history would otherwise take quadratic time.
-const minCachedVersions = 32
-
 // driveSource reads MinIO's drives.
 type driveSource struct {
 	name   string
 	volume *miniodisk.Volume
-	recent atomic.Pointer[cachedKey]
-}
-
-type cachedKey struct {
-	bucket string
-	keyHistory
 }
 
 func newDriveRemote(name string, volume *miniodisk.Volume) *remote {
@@ -147,26 +136,14 @@ func (d *driveSource) walkKeys(ctx context.Context, bucket, startAfter string, f
 	}))
 }
 
-func (d *driveSource) lookUpKey(ctx context.Context, bucket, key string) (keyHistory, error) {
-	if c := d.recent.Load(); c != nil && c.bucket == bucket && c.key == key {
-		return c.keyHistory, nil
-	}
+func (d *driveSource) listKeyVersions(ctx context.Context, bucket, key string) ([]version, error) {
 	k, err := d.volume.Lookup(ctx, bucket, key)
 	if err != nil {
-		return keyHistory{}, err
+		return nil, err
 	}
-	h := newKeyHistory(k)
-	if len(h.versions) >= minCachedVersions && k.Err == nil {
-		d.recent.Store(&cachedKey{bucket, h})
-	}
-	return h, nil
-}
-
-func (d *driveSource) listKeyVersions(ctx context.Context, bucket, key string) ([]version, error) {
-	h, err := d.lookUpKey(ctx, bucket, key)
-	versions := slices.Clone(h.versions)
+	versions := newKeyHistory(k).versions
 	slices.Reverse(versions)
-	return versions, err
+	return versions, nil
 }
 
 // findVersion returns MinIO's record of v, or an error if its data cannot be read.
@@ -174,13 +151,16 @@ func (d *driveSource) findVersion(ctx context.Context, bucket string, v *version
 	if v.stored != nil {
 		return v.stored, v.stored.Err
 	}
-	h, err := d.lookUpKey(ctx, bucket, v.Key)
-	for n := range h.versions {
-		if found := &h.versions[n]; found.ID == v.ID && found.ETag == v.ETag && found.Size == v.Size {
-			return found.stored, found.stored.Err
+	k, err := d.volume.Lookup(ctx, bucket, v.Key)
+	if err != nil {
+		return nil, err
+	}
+	for _, stored := range k.Versions {
+		if stored.ID == v.Name && stored.ETag == v.ETag && stored.Size == v.Size {
+			return stored, stored.Err
 		}
 	}
-	return nil, cmp.Or(err, h.err, fmt.Errorf("MinIO's files no longer hold version %s", v.Name))
+	return nil, cmp.Or(k.Err, fmt.Errorf("MinIO's files no longer hold version %s", v.Name))
 }
 
 func newDriveAdoption(v *version, stored *miniodisk.Version) *object.Adoption {
@@ -211,26 +191,60 @@ func (d *driveSource) openVersion(ctx context.Context, bucket string, v *version
 	case stored.Encryption == miniodisk.SSEC:
 		a.MinIO = &object.MinIOSealed{IV: stored.IV, SealedKey: stored.SealedKey, PartKeys: stored.PartKeys}
 	}
+	parts := splitParts(stored, object.MaxPutSize)
+	if len(parts) > len(stored.Parts) {
+		a.Multipart, a.Checksum, a.VerifyETag = true, nil, false
+	}
 	options := miniodisk.ReadOptions{Customer: a.Customer, Raw: a.MinIO != nil, Parity: miniodisk.ParityIfAvailable}
 	if a.VerifyETag {
 		options.Parity = miniodisk.NoParity
 	}
-	for n, p := range stored.Parts {
-		size := p.Size
-		if options.Raw {
-			size = p.StoredSize
-		}
-		a.Parts = append(a.Parts, object.AdoptedPart{Number: p.Number, Open: func(ctx context.Context) (io.ReadCloser, int64, error) {
-			body, err := stored.OpenPart(ctx, n, options)
-			return body, size, err
-		}})
+	for _, p := range parts {
+		a.Parts = append(a.Parts, p.adopted(stored, options))
 	}
 	return a, func() {}, nil
 }
 
-// needsCustomerKey reports whether v cannot be converted as ciphertext.
+// convertedPart is the range of one of MinIO's parts that becomes a part in this cluster.
+type convertedPart struct {
+	number, index int
+	offset, size  int64
+}
+
+// splitParts returns the parts that v has after its conversion. MinIO accepts larger parts than S3.
+// These are split, and the parts after them are renumbered as far as necessary.
+func splitParts(v *miniodisk.Version, maxSize int64) (parts []convertedPart) {
+	number := 0
+	for index, p := range v.Parts {
+		for offset := int64(0); offset < max(p.Size, 1) && len(parts) <= object.MaxParts; offset += maxSize {
+			number = max(number+1, p.Number)
+			parts = append(parts, convertedPart{number, index, offset, min(maxSize, p.Size-offset)})
+		}
+	}
+	return parts
+}
+
+func (p convertedPart) adopted(v *miniodisk.Version, options miniodisk.ReadOptions) object.AdoptedPart {
+	isLast := p.offset+p.size == v.Parts[p.index].Size
+	if options.Offset = p.offset; options.Raw {
+		p.size = v.Parts[p.index].StoredSize
+	}
+	return object.AdoptedPart{Number: p.number, Open: func(ctx context.Context) (io.ReadCloser, int64, error) {
+		body, err := v.OpenPart(ctx, p.index, options)
+		if err != nil || isLast {
+			return body, p.size, err
+		}
+		return struct {
+			io.Reader
+			io.Closer
+		}{io.LimitReader(body, p.size), body}, p.size, nil
+	}}
+}
+
+// needsCustomerKey reports whether v uses SSE-C, and cannot be converted as ciphertext.
 func needsCustomerKey(v *miniodisk.Version) bool {
-	return v.Encryption == miniodisk.SSEC && v.Compressed
+	return v.Encryption == miniodisk.SSEC &&
+		(v.Compressed || slices.ContainsFunc(v.Parts, func(p miniodisk.Part) bool { return p.Size > object.MaxPutSize }))
 }
 
 // hasMD5ETag reports whether the ETag of v must be the MD5 of its data. The ETags of parts can be

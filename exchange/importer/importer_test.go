@@ -137,7 +137,7 @@ const waitTimeout = 5 * time.Minute
 func waitForStatus(t *testing.T, i *importer.Importer, description string, cond func(*importer.Status) bool) *importer.Status {
 	t.Helper()
 	for end := time.Now().Add(waitTimeout); ; time.Sleep(20 * time.Millisecond) {
-		all, err := i.Status(t.Context(), "old")
+		all, err := i.Status(t.Context(), "")
 		must(t, err)
 		if cond(&all[0]) {
 			return &all[0]

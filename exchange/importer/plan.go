@@ -185,7 +185,7 @@ func (p *VolumePlan) addKey(bucket string, h *keyHistory) {
 			p.Damaged++
 			failure = fmt.Errorf("version %s: %w", v.ID, v.Err)
 		case v.Encryption == miniodisk.SSEC:
-			if p.Customer++; v.Compressed {
+			if p.Customer++; needsCustomerKey(v) {
 				p.CompressedCustomer++
 			}
 		}

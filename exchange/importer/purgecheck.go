@@ -11,6 +11,7 @@ import (
 	"hash"
 	"io"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"holdfast/exchange/miniodisk"
@@ -74,7 +75,7 @@ func (p *purger) checkVersion(ctx context.Context, v *version, local *object.Ver
 		return nil
 	case local.Away:
 		if err := p.fillStub(ctx, v, local.Customer, &keyResult{}); errors.Is(err, errCustomerKeyRequired) {
-			return fmt.Errorf("%w and compressed; read it with its key to convert it", err)
+			return fmt.Errorf("%w, and is compressed or has a part above 5 GiB; read it with its key to convert it", err)
 		} else if err != nil {
 			return err
 		}
@@ -86,7 +87,9 @@ func (p *purger) checkVersion(ctx context.Context, v *version, local *object.Ver
 // from its absence only if the scan imported it, and no metadata has been lost since.
 func (p *purger) checkDeleted(ctx context.Context, v *version) error {
 	scan := p.state.Scan
-	if p.recovered || p.job.Takeover.MinIORan || scan.Failed > int64(len(scan.Failures)) || v.Modified.After(scan.Ended) {
+	// A failure can stand for a whole directory that was unreadable.
+	skipped := slices.ContainsFunc(scan.Failures, func(f Failure) bool { return strings.HasPrefix(v.Key+"/", strings.TrimSuffix(f.Key, "/")+"/") })
+	if skipped || p.recovered || p.job.Takeover.MinIORan || scan.Failed > int64(len(scan.Failures)) || v.Modified.After(scan.Ended) {
 		return errUnknownVersion
 	}
 	_, err := p.to.LookupRemoteVersion(ctx, p.bucket, v.Key, v.ID)
@@ -103,18 +106,21 @@ func (p *purger) checkDeleted(ctx context.Context, v *version) error {
 //	unencrypted        the ETag; if that may be random, the source and its spare parity
 //	SSE-S3, SSE-KMS    the source, whose decryption authenticates it
 //	SSE-C              the source with its package headers, and its spare parity
-//	compressed SSE-C   nothing more: the conversion had the key, and authenticated the source
+//	SSE-C, with key    nothing more, because the conversion has authenticated the source
 func (p *purger) checkCopy(ctx context.Context, v *version) error {
 	stored := v.stored
 	var parts []hash.Hash
+	expected, read := splitParts(stored, object.MaxPutSize), 0
 	err := p.to.ReadBack(ctx, p.bucket, v.Key, v.ID, func(int) io.Writer {
-		parts = append(parts, md5.New()) //nolint:gosec // see the import
+		if read++; read > len(expected) || expected[read-1].offset == 0 {
+			parts = append(parts, md5.New()) //nolint:gosec // see the import
+		}
 		return parts[len(parts)-1]
 	})
 	switch {
 	case err != nil:
 		return fmt.Errorf("cannot read the converted data back: %w", err)
-	case len(parts) != len(stored.Parts):
+	case read != len(expected):
 		return errCopyDiffers
 	case needsCustomerKey(stored), stored.Encryption != miniodisk.SSEC && computeETag(parts, stored.Multipart) == stored.ETag:
 		return nil

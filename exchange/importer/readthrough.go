@@ -185,8 +185,12 @@ func (i *Importer) toClientError(err error, src *remote, customerKey *seal.Custo
 func (i *Importer) cachedRemote(ctx context.Context, name string) (*remote, error) {
 	i.mu.Lock()
 	k := i.sourceCache[name]
+	fresh := k != nil && time.Now().Before(k.expires)
+	if k != nil && !fresh && k.drives != nil { // opening drives can be slow, so other callers do not wait
+		k.expires = time.Now().Add(sourceCacheTTL)
+	}
 	i.mu.Unlock()
-	if k != nil && time.Now().Before(k.expires) {
+	if fresh {
 		return k.remote, nil
 	}
 	r, err := i.connect(ctx, name)

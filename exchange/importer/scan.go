@@ -30,7 +30,7 @@ var errNeedsForce = errors.New("correct this in MinIO, or continue without it: "
 // completed it.
 func (j *Job) isScanned(s *BucketState) bool {
 	return j.Takeover != nil && j.State == Switching && s.Last != nil && !s.Current.Ended.IsZero() &&
-		s.Last.SwitchRequestedAt.Equal(j.SwitchRequestedAt) && s.Last.Failed == 0 && len(takeoverBlockers(s)) == 0
+		s.Last.SwitchRequestedAt.Equal(j.SwitchRequestedAt) && (j.Force || s.Last.Failed == 0 && len(takeoverBlockers(s)) == 0)
 }
 
 // scan runs the final pass of a takeover, and returns nil if the buckets may be opened. It replaces
@@ -95,7 +95,7 @@ func (r *jobRunner) beginScan(ctx context.Context, job *Job) error {
 		}
 		if j.Takeover.hasRunSince(marks) {
 			j.SwitchRequestedAt, err = r.i.newRequestTimestamp(ctx, j.Source)
-			j.VerifyRequestedAt, j.Force = j.SwitchRequestedAt, false
+			j.VerifyRequestedAt, j.Force, *j.Takeover = j.SwitchRequestedAt, false, TakeoverState{}
 		}
 		j.Takeover.Marks = marks
 		j.Buckets = slices.DeleteFunc(union(j.Buckets, names), func(name string) bool { return slices.Contains(j.Skipped, name) })
@@ -167,7 +167,7 @@ func (r *jobRunner) recordWait(ctx context.Context, cause error) error {
 	}
 	_, err := r.i.modifyJob(ctx, TakeoverSource, func(j *Job) error {
 		if j.Takeover != nil {
-			j.Takeover.Waiting = reason
+			j.Takeover.Waiting, j.Takeover.NeedsForce = reason, errors.Is(cause, errNeedsForce)
 		}
 		return nil
 	})

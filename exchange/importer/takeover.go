@@ -49,6 +49,8 @@ type Takeover struct {
 // TakeoverState is the part of a Job that only a takeover has.
 type TakeoverState struct {
 	Waiting string `json:"waiting,omitempty"` // why the scan or the purge cannot continue
+	// NeedsForce is set if the scan has ended, and Waiting lists what it could not import.
+	NeedsForce bool `json:"needs_force,omitempty"`
 	// Marks holds the marks of the drives at the scan; see miniodisk.Marks.
 	Marks map[string]string `json:"marks,omitempty"`
 	// MinIORan is set if the operator chose to ignore what MinIO did after the scan.
@@ -70,7 +72,8 @@ func (t *TakeoverState) hasRunSince(marks map[string]string) bool {
 
 func minioRanError() error {
 	return kind.New(kind.Conflict, "MinIO has run on these drives since Holdfast took them over, so each may have changes that the other lacks. "+
-		"To keep MinIO's, stop all nodes and move the directory .holdfast off every drive. To keep Holdfast's, run: "+forceCommand)
+		"To keep MinIO's, stop all nodes and move the directory .holdfast off every drive. "+
+		"To keep Holdfast's, or if the drives were only copied without their modification times, run: "+forceCommand)
 }
 
 // loadTakeover returns the job of the takeover, or nil if there is none.
@@ -154,6 +157,9 @@ func (i *Importer) startTakeover(ctx context.Context) error {
 // cannot be imported. Afterward, it accepts that MinIO has run.
 func (i *Importer) switchTakeover(ctx context.Context, j *Job, force bool) error {
 	if j.State != Switched {
+		if force && !j.Force && !j.Takeover.NeedsForce {
+			return invalidArgument("The scan has not yet reported anything that --force could skip. See: holdfast admin import status %s", j.Source)
+		}
 		j.Force = force
 		return nil
 	}

@@ -1,0 +1,294 @@
+package importer_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
+
+	"holdfast/exchange/importer"
+	"holdfast/exchange/miniodisk"
+	"holdfast/internal/id"
+	"holdfast/internal/testsupport/miniotest"
+	"holdfast/internal/testsupport/slowtest"
+)
+
+// takeover is a store on a volume that MinIO wrote.
+type takeover struct {
+	*store
+	*miniotest.Volume
+	t *testing.T
+	i *importer.Importer
+
+	hasRoom, held, recovered, corruptsCopies, failsRemovals atomic.Bool
+}
+
+type faultyDrive struct {
+	miniodisk.Drive
+	fails *atomic.Bool
+}
+
+func (d faultyDrive) RemoveKey(ctx context.Context, bucket, key string) error {
+	if d.fails.Load() {
+		return errors.New("injected failure")
+	}
+	return d.Drive.RemoveKey(ctx, bucket, key)
+}
+
+type corruptingEngine struct {
+	importer.Engine
+	on *atomic.Bool
+}
+
+func (e corruptingEngine) ReadBack(ctx context.Context, bucket, key string, v id.Version, part func(int) io.Writer) error {
+	return e.Engine.ReadBack(ctx, bucket, key, v, func(n int) io.Writer {
+		w := part(n)
+		if e.on.Load() {
+			_, _ = w.Write([]byte{1})
+		}
+		return w
+	})
+}
+
+// startTakeover starts a takeover that has no room for the background conversion.
+func startTakeover(t *testing.T, volume *miniotest.Volume) *takeover {
+	slowtest.Integration(t)
+	x := &takeover{store: newStore(t), Volume: volume, t: t}
+	master, err := miniodisk.ParseMasterKey(miniotest.MasterKey)
+	must(t, err)
+	var drives []miniodisk.Drive
+	for n, dir := range volume.Drives {
+		must(t, os.MkdirAll(filepath.Join(dir, ".minio.sys", "tmp"), 0o755))
+		if drives = append(drives, miniodisk.NewDrive(dir)); n == 0 {
+			drives[0] = faultyDrive{drives[0], &x.failsRemovals}
+		}
+	}
+	leads := &fakeLeader{}
+	leads.Store(true)
+	x.i = x.startImporter(t, leads, func(c *importer.Config) {
+		c.Engine, c.PassInterval = corruptingEngine{c.Engine, &x.corruptsCopies}, 100*time.Millisecond
+		c.Takeover = importer.Takeover{
+			LocalDrives: drives, Start: true,
+			Open: func(ctx context.Context) (*miniodisk.Volume, error) {
+				return miniodisk.Open(ctx, miniodisk.Config{Drives: drives, MasterKey: master})
+			},
+			HasRoom: func(int64) bool { return x.hasRoom.Load() },
+			CheckDeletion: func(context.Context) error {
+				if x.held.Load() {
+					return errors.New("a backup is running")
+				}
+				return nil
+			},
+			RecoveredSince: func(context.Context, time.Time) (bool, error) { return x.recovered.Load(), nil },
+			BackUpMetadata: func(context.Context) error { return nil },
+		}
+	})
+	if x.i.CheckTakeover(t.Context()) == nil {
+		t.Fatal("the node may serve before the scan")
+	}
+	x.await("the scan", func(s *importer.Status) bool { return s.State == importer.Switched || s.Takeover.NeedsForce })
+	return x
+}
+
+func (x *takeover) await(description string, cond func(*importer.Status) bool) *importer.Status {
+	x.t.Helper()
+	return waitForStatus(x.t, x.i, description, cond)
+}
+
+func (x *takeover) force(reason string) {
+	x.t.Helper()
+	if err := x.i.CheckTakeover(x.t.Context()); err == nil || !strings.Contains(err.Error(), reason) {
+		x.t.Fatalf("got %v, want a refusal with %q", err, reason)
+	}
+	_, err := x.i.Switch(x.t.Context(), importer.TakeoverSource, true, false)
+	must(x.t, err)
+	x.await("readiness", func(*importer.Status) bool { return x.i.CheckTakeover(x.t.Context()) == nil })
+}
+
+func (x *takeover) startPurge() {
+	x.t.Helper()
+	_, err := x.i.Purge(x.t.Context(), importer.TakeoverSource)
+	must(x.t, err)
+}
+
+// purge runs a purge, and checks which keys still have files.
+func (x *takeover) purge(wantKept ...string) *importer.Status {
+	x.t.Helper()
+	x.startPurge()
+	s := x.await("the purge", func(s *importer.Status) bool { return !s.Takeover.Purge.Ended.IsZero() })
+	if got := x.keysWithFiles(); !slices.Equal(got, wantKept) || s.Summary().FilesRemain != (len(got) > 0) {
+		text, _ := json.Marshal(s)
+		x.t.Fatalf("kept %q, want %q; status: %s", got, wantKept, text)
+	}
+	return s
+}
+
+func (x *takeover) keysWithFiles() (keys []string) {
+	for _, dir := range x.Drives {
+		must(x.t, fs.WalkDir(os.DirFS(dir), ".", func(name string, e fs.DirEntry, err error) error {
+			if key, ok := strings.CutSuffix(name, "/xl.meta"); ok && !e.IsDir() && key[0] != '.' {
+				keys = append(keys, key)
+			}
+			return err
+		}))
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+func (s *store) requireVersions(t *testing.T, versions []miniotest.Version) {
+	t.Helper()
+	for _, v := range versions {
+		options := minio.GetObjectOptions{VersionID: v.ID}
+		if v.SSEC {
+			options.ServerSideEncryption, _ = encrypt.NewSSEC([]byte(miniotest.CustomerKey))
+		}
+		if v.Marker || v.Unreadable {
+			continue
+		}
+		body, _, header, err := s.Core.GetObject(t.Context(), v.Bucket, v.Key, options)
+		if err != nil {
+			t.Fatalf("%s/%s: %v", v.Bucket, v.Key, err)
+		}
+		got, err := io.ReadAll(body)
+		body.Close()
+		if err != nil || !bytes.Equal(got, v.Content()) {
+			t.Errorf("%s/%s: wrong content: %v", v.Bucket, v.Key, err)
+		}
+		for _, name := range []string{"Etag", "Last-Modified", "Content-Type", "X-Amz-Object-Lock-Mode", "X-Amz-Object-Lock-Legal-Hold"} {
+			if got, want := header.Get(name), v.Header.Get(name); got != want {
+				t.Errorf("%s/%s: %s is %q, want %q", v.Bucket, v.Key, name, got, want)
+			}
+		}
+	}
+}
+
+// convertibleVolume returns a volume without the SSE-C objects that need their key.
+func convertibleVolume(t *testing.T, name string) *miniotest.Volume {
+	v := miniotest.Unpack(t, name)
+	v.Remove(t, "vault/text.log", "vault/parts.log", "damaged")
+	return v
+}
+
+func TestTakeoverServesEveryVersionAtEachStage(t *testing.T) {
+	x := startTakeover(t, miniotest.Unpack(t, miniotest.Set))
+	must(t, x.i.CheckTakeover(t.Context()))
+	x.requireVersions(t, x.Versions)
+	s := x.await("the lack of space", func(s *importer.Status) bool { return s.Summary().NoRoom })
+	if got := s.Summary().Versions; got < int64(len(x.Versions)-1) {
+		t.Errorf("only %d of %d versions are left, although there is no room", got, len(x.Versions))
+	}
+	x.purge("damaged/rotated", "damaged/rotated.log", "vault/parts.log", "vault/text.log")
+	if x.i.Finish(t.Context(), importer.TakeoverSource, false) == nil {
+		t.Fatal("the takeover was finished although versions are not converted")
+	}
+	x.hasRoom.Store(true)
+	x.await("the conversion with the key", func(s *importer.Status) bool {
+		x.requireVersions(t, slices.DeleteFunc(slices.Clone(x.Versions), func(v miniotest.Version) bool { return !v.SSEC }))
+		return s.Summary().Versions == 2
+	})
+	for _, v := range x.Versions {
+		if v.Unreadable {
+			must(t, x.RemoveObject(t.Context(), v.Bucket, v.Key, minio.RemoveObjectOptions{VersionID: v.ID}))
+		}
+	}
+	x.purge()
+	must(t, x.i.Finish(t.Context(), importer.TakeoverSource, false))
+	must(t, x.i.CheckTakeover(t.Context()))
+	x.requireVersions(t, x.Versions)
+}
+
+func TestPurgeKeepsFilesIfCopyDiffers(t *testing.T) {
+	x := startTakeover(t, convertibleVolume(t, miniotest.Set))
+	x.corruptsCopies.Store(true)
+	x.purge(x.keysWithFiles()...)
+}
+
+func TestPurgeWaitsForBackupAndResumesDeletion(t *testing.T) {
+	x := startTakeover(t, convertibleVolume(t, miniotest.Set))
+	before := x.keysWithFiles()
+	x.held.Store(true)
+	x.startPurge()
+	x.await("the hold", func(s *importer.Status) bool { return strings.Contains(s.Takeover.Waiting, "backup") })
+	if !slices.Equal(x.keysWithFiles(), before) {
+		t.Error("files were deleted during a backup")
+	}
+	x.failsRemovals.Store(true)
+	x.held.Store(false)
+	x.await("the failure", func(s *importer.Status) bool { return strings.Contains(s.Takeover.Waiting, "injected") })
+	x.failsRemovals.Store(false)
+	x.purge()
+	x.requireVersions(t, x.Versions)
+}
+
+func TestPurgeKeepsVersionsThatMayNotHaveBeenDeleted(t *testing.T) {
+	for name, doubt := range map[string]func(*takeover){
+		"recovery": func(x *takeover) { x.recovered.Store(true) },
+		"MinIO ran": func(x *takeover) {
+			must(x.t, os.Chtimes(filepath.Join(x.Drives[0], ".minio.sys", "tmp"), time.Time{}, time.Now().Add(time.Hour)))
+			if _, err := x.i.Purge(x.t.Context(), importer.TakeoverSource); err == nil {
+				x.t.Error("the purge started although MinIO has run")
+			}
+			x.force("MinIO has run")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := startTakeover(t, convertibleVolume(t, miniotest.Single))
+			must(t, x.RemoveObject(t.Context(), "plain", "small", minio.RemoveObjectOptions{}))
+			doubt(x)
+			x.purge("plain/small")
+		})
+	}
+}
+
+func TestPurgeKeepsKeysOfDirectoryThatScanSkipped(t *testing.T) {
+	v := convertibleVolume(t, miniotest.Single)
+	dir, away := filepath.Join(v.Drives[0], "plain", "a"), filepath.Join(t.TempDir(), "a")
+	must(t, os.Rename(dir, away))
+	must(t, os.Symlink(away, dir))
+	x := startTakeover(t, v)
+	x.force("bucket plain")
+	must(t, os.Remove(dir))
+	must(t, os.Rename(away, dir))
+	x.purge("plain/a", "plain/a/b", "plain/a__XLDIR__")
+}
+
+func TestTakeoverRefusesRemoteTiers(t *testing.T) {
+	x := startTakeover(t, miniotest.Unpack(t, miniotest.Tiered))
+	x.force("COLD")
+	x.requireVersions(t, x.Versions)
+	x.startPurge()
+	x.await("the purge", func(s *importer.Status) bool { return !s.Takeover.Purge.Ended.IsZero() })
+	if !slices.Contains(x.keysWithFiles(), "tiered/remote") {
+		t.Error("the only reference to the tiered data was deleted")
+	}
+}
+
+func TestImportFromDrivesNeedsNoCustomerKey(t *testing.T) {
+	slowtest.Integration(t)
+	v, to, leads := convertibleVolume(t, miniotest.Pools), newStore(t), &fakeLeader{}
+	leads.Store(true)
+	i := to.startImporter(t, leads)
+	_, err := i.AddSource(t.Context(), importer.Source{Name: "old", Drives: v.Drives}, miniotest.MasterKey)
+	must(t, err)
+	_, err = i.Start(t.Context(), "old", nil, 0, 0)
+	must(t, err)
+	switchOver(t, i)
+	if _, err := i.Purge(t.Context(), "old"); err == nil {
+		t.Error("the purge of another cluster's drives was accepted")
+	}
+	waitForStatus(t, i, "the data", func(*importer.Status) bool { return i.Finish(t.Context(), "old", false) == nil })
+	to.requireVersions(t, v.Versions)
+}
