@@ -93,7 +93,7 @@ func TestParallelListingBuffersFewVersions(t *testing.T) {
 		err := walkAhead(t.Context(), func(_ context.Context, _ string, fn func(keyHistory) error) (err error) {
 			for i := 0; i < 100 && err == nil; i++ {
 				listed.Add(perKey)
-				err = fn(keyHistory{key: fmt.Sprintf("%03d", versions: i), make([]version, perKey)})
+				err = fn(keyHistory{key: fmt.Sprintf("%03d", i), versions: make([]version, perKey)})
 			}
 			return err
 		}, "", func(context.Context) string { return "" }, func(keyHistory) error {
