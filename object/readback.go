@@ -7,7 +7,6 @@ import (
 	"holdfast/erasure/fanout"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
-	"holdfast/object/ciphertext"
 	"holdfast/proto/metapb"
 	"holdfast/seal"
 )
@@ -32,8 +31,10 @@ func (e *Engine) ReadBack(ctx context.Context, bucket, key string, version id.Ve
 		return kind.New(kind.Conflict, "the data of %q has not been imported yet", key)
 	case totalPartSize(m.Parts) != int64(m.Size):
 		return kind.New(kind.Corrupt, "the total size of the parts of %q differs from the object size", key)
-	case isSSEC(m.Envelope) && e.cfg.BindingKey.Verify(ciphertext.Envelope(m.Envelope), t.kmsLocation(version).Binding) != nil:
-		return kind.New(kind.Corrupt, "the encryption envelope of %q does not match the object", key)
+	case isSSEC(m.Envelope):
+		if _, err := e.verifyEnvelope(t, m); err != nil {
+			return err
+		}
 	}
 	v := resolvedVersion{target: t, manifest: m, Info: infoFromManifest(t, m)}
 	if err := e.loadManagedKey(ctx, &v); err != nil {
@@ -50,6 +51,12 @@ func (e *Engine) ReadBack(ctx context.Context, bucket, key string, version id.Ve
 }
 
 func (e *Engine) readBackPart(ctx context.Context, v *resolvedVersion, p *metapb.Part, w io.Writer) error {
+	if isMinIOPart(p) {
+		if err := e.reader.readAllShards(ctx, p, func([]byte) error { return nil }); err != nil {
+			return err
+		}
+		return e.writeMinIOStream(ctx, v.target, v.manifest, p, w)
+	}
 	k, stream, err := unwrapDataKey(v.key, p)
 	if err != nil {
 		return err
