@@ -21,6 +21,7 @@ import (
 	"holdfast/cli/session"
 	"holdfast/cluster/metabackup"
 	"holdfast/internal/plaintext"
+	"holdfast/node/drive"
 )
 
 // defaultHoldDuration is less than a day, so that a killed job does not block the next night's job.
@@ -172,7 +173,13 @@ func beginHold(ctx context.Context, s *session.Session, job string, expires time
 		_ = releaseHold(ctx, s, holdID) // its error would repeat err
 		return "", fmt.Errorf("cannot start the backup: %w", err)
 	}
-	return holdID, s.PrintResult(h, "Hold %s lasts until %s. The backup must include:\n  %s", h.ID, display.Timestamp(h.Expires), strings.Join(h.Drives, "\n  "))
+	note := ""
+	for i, dir := range h.Drives {
+		if root, takenOver := strings.CutSuffix(dir, "/"+drive.NodeDirName); takenOver {
+			h.Drives[i], note = root, "\nInclude MinIO's files, which can be the only copy of an object. Exclude nothing outside "+drive.NodeDirName+"."
+		}
+	}
+	return holdID, s.PrintResult(h, "Hold %s lasts until %s. The backup must include:\n  %s%s", h.ID, display.Timestamp(h.Expires), strings.Join(h.Drives, "\n  "), note)
 }
 
 // endHold ends a hold, and returns an error unless it was kept until then.
