@@ -87,7 +87,7 @@ var minioEnvAdvice = [][2]string{
 	{"MINIO_PROMETHEUS_", "set HOLDFAST_METRICS_TOKEN_FILE and scrape /-/metrics"},
 	{"MINIO_API_CORS_ALLOW_ORIGIN", "set HOLDFAST_CORS_ORIGIN instead"},
 	{"MINIO_IDENTITY_LDAP_", "set HOLDFAST_LDAP_URL and the related variables instead"},
-	{"MINIO_KMS_AUTO_ENCRYPTION", "set default encryption on each bucket"},
+	{"MINIO_KMS_AUTO_ENCRYPTION", "set HOLDFAST_AUTO_ENCRYPTION instead"},
 	{"MINIO_KMS_", "use the built-in key service, or set HOLDFAST_VAULT_ADDRESS"},
 	{"MINIO_IDENTITY_OPENID_", "set HOLDFAST_OIDC_ISSUER and HOLDFAST_OIDC_CLIENT_ID instead"},
 	{"MINIO_NOTIFY_", `create the target with "holdfast admin target add"`},

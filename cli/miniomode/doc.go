@@ -1,6 +1,7 @@
 // Package miniomode implements --minio-compatible. It translates MinIO's command line, and the
 // environment variables of MinIO's and Bitnami's images, into ordinary flags of "holdfast server".
-// No other package behaves differently in this mode.
+// On drives that MinIO has written, it also translates the settings that MinIO has stored, and
+// selects the directories for the takeover.
 //
 // Holdfast's own flags, variables and configuration file take precedence over the translation.
 package miniomode

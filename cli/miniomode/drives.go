@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"holdfast/cli/cmdline"
+	"holdfast/erasure"
 	"holdfast/internal/redact"
 )
 
@@ -126,16 +127,19 @@ func parseEndpoints(args []string, defaultPort int) (all []endpoint, err error) 
 
 func (t *translation) applyEndpoints(ctx context.Context, endpoints []endpoint, listen node) error {
 	var nodes, founders []node
-	firstPool := 0
+	drives := map[node]int{}
 	for _, e := range endpoints {
 		if !slices.Contains(nodes, e.node) {
 			nodes = append(nodes, e.node)
 		}
-		if e.inFirstPool {
-			founders, firstPool = nodes, firstPool+1
+		if drives[e.node]++; e.inFirstPool {
+			founders, t.firstPool = nodes, t.firstPool+1
 		}
 	}
-	t.applyParity(firstPool)
+	t.TotalDrives = len(endpoints)
+	for _, n := range founders {
+		t.DrivesPerNode = append(t.DrivesPerNode, drives[n])
+	}
 	self, err := nodes[0], error(nil)
 	if self != (node{}) {
 		if self, err = findSelf(ctx, nodes, listen); err != nil {
@@ -187,12 +191,14 @@ func (t *translation) applyCluster(self, listen node, nodes, founders []node) er
 // applyParity derives the scheme from MinIO's standard storage class, which has the form EC:PARITY.
 func (t *translation) applyParity(drives int) {
 	const variable = "MINIO_STORAGE_CLASS_STANDARD"
-	text := t.get(variable)
-	if text == "" {
+	if drives == 0 || t.get(variable) == "" {
 		return
 	}
+	parity, err := strconv.Atoi(strings.TrimPrefix(strings.ToUpper(t.get(variable)), "EC:"))
+	t.Parity = &parity
+	_, isStored := t.stored[variable]
 	width := min(drives, maxSetDrives)
-	switch parity, err := strconv.Atoi(strings.TrimPrefix(strings.ToUpper(text), "EC:")); {
+	switch {
 	case err != nil || parity < 0:
 		t.errs.Add(fmt.Errorf("%s must have the form EC:PARITY, for example EC:2", variable))
 	case drives == 1 && parity > 0:
@@ -201,6 +207,8 @@ func (t *translation) applyParity(drives int) {
 		t.errs.Add(fmt.Errorf("%s: the parity can be at most %d with %d drives", variable, width/2, drives))
 	case parity == 0 && drives > 1:
 		t.warnf("%s is ignored, because Holdfast stores parity whenever it has several drives", variable)
+	case parity > 0 && isStored && (t.IsCluster || !t.Volume.IsNew): // the store already has a scheme
+		t.StoredScheme = erasure.Scheme{K: width - parity, M: parity}
 	case parity > 0:
 		t.set("scheme", variable, fmt.Sprintf("%d+%d", width-parity, parity))
 	}

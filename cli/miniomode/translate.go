@@ -13,16 +13,43 @@ import (
 
 	"holdfast/cli/cmdline"
 	"holdfast/cluster/keyring"
+	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
 	"holdfast/internal/secret"
 	"holdfast/internal/sysinfo"
 	"holdfast/node/drive"
 )
 
+// Config holds the input of Apply.
+type Config struct {
+	// Args holds the arguments of the command, and Environ has the format of os.Environ.
+	Args, Environ []string
+	// ResolveDrives returns the absolute paths of all data drives, given Result.Data.
+	ResolveDrives func(args []string) []string
+	// Settings holds MinIO's config.json as stored. If it is nil, Apply looks for it on the drives.
+	Settings []byte
+	// Ignored holds the values of IgnoreFlag.
+	Ignored []string
+}
+
 // Result holds the settings that have no flag.
 type Result struct {
 	// Data lists the local data directories. It replaces the arguments of the command.
 	Data []string
+	// IsCluster is true unless the server is standalone.
+	IsCluster bool
+	// DrivesPerNode holds the number of drives of each node that forms a new cluster, according to
+	// the arguments. TotalDrives also counts the drives of the other nodes.
+	DrivesPerNode []int
+	TotalDrives   int
+	// Volume describes MinIO's data on the drives.
+	Volume Volume
+	// StoredSections lists the sections of MinIO's stored settings that differ from the defaults.
+	StoredSections []string
+	// StoredScheme is the scheme for MinIO's stored storage class, if it was too late to apply it.
+	StoredScheme erasure.Scheme
+	// Parity is the parity of MinIO's standard storage class, or nil for the default.
+	Parity *int
 	// Root holds the root credentials. It is zero if MinIO's variables do not set them.
 	Root secret.Root
 	// Secret is the cluster secret to use if none is configured. It may be zero, or come from a public
@@ -44,13 +71,18 @@ type Result struct {
 type translation struct {
 	Result
 	*environment
-	flags *pflag.FlagSet
+	flags     *pflag.FlagSet
+	cfg       Config
+	dirs      []string                 // the absolute paths of the local drives
+	firstPool int                      // the number of drives in the first pool
+	stored    map[string]storedSetting // by variable
 }
 
-// Apply sets those flags of "holdfast server" that are not set yet, from MinIO's variables in environ
-// and the command's arguments. The error joins all problems that were found.
-func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (Result, error) {
-	t := &translation{environment: newEnvironment(environ), flags: flags}
+// Apply sets those flags of "holdfast server" that are not set yet, from MinIO's variables, its
+// stored settings and the command's arguments. It does not modify the drives. The error joins all
+// problems that were found.
+func Apply(ctx context.Context, flags *pflag.FlagSet, cfg Config) (Result, error) {
+	t := &translation{environment: newEnvironment(cfg.Environ), flags: flags, cfg: cfg}
 	if t.lacksFile {
 		t.warnf("%s names a file that does not exist, so its settings are not applied", envFileVariable)
 	}
@@ -58,7 +90,10 @@ func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (R
 	t.Root = root
 	t.errs.Add(err)
 	t.applyAddress()
-	t.applyDrives(ctx, args)
+	t.applyDrives(ctx, cfg.Args)
+	t.dirs, t.IsCluster = cfg.ResolveDrives(t.Data), t.value("join") != "[]" || t.value("expect") != "0"
+	t.errs.Add(t.applyVolume(ctx))
+	t.applyParity(t.firstPool)
 	t.applyCertificates()
 	t.applyLeniency()
 	t.applyConsole()
@@ -67,7 +102,9 @@ func Apply(ctx context.Context, flags *pflag.FlagSet, args, environ []string) (R
 	t.applyOpenID()
 	t.applyLDAP()
 	t.applyMasterKey()
+	t.applyAutoEncryption()
 	t.checkUnsupported()
+	t.reportStoredSettings()
 	t.Unused = t.unused()
 	return t.Result, t.errs.Join()
 }
@@ -180,6 +217,9 @@ func (t *translation) applyCertificates() {
 		t.errs.Add(t.flags.Set("certs-dir", "")) // MinIO does not write to the directory
 		dir = ""
 	}
+	if t.Volume.Contains(dir) { // it would become a bucket
+		t.errs.Add(t.flags.Set("certs-dir", filepath.Join(t.Volume.Dirs[0], drive.NodeDirName, "certs")))
+	}
 	// In a container, the default directory next to the first drive is temporary and may be read-only.
 	// With several drives it is still the better choice, because the first drive may fail.
 	if dir == "" && len(t.Data) > 0 && sysinfo.InContainer() && (len(t.Data) == 1 || sysinfo.CheckWritable(filepath.Dir(t.Data[0])) != nil) {
@@ -231,11 +271,21 @@ func (t *translation) applyOpenID() {
 	}
 }
 
+func (t *translation) applyAutoEncryption() {
+	for _, name := range []string{"MINIO_KMS_AUTO_ENCRYPTION", "MINIO_SSE_AUTO_ENCRYPTION"} {
+		if t.isOn(name, false) {
+			t.enable("auto-encryption")
+		}
+	}
+}
+
+const masterKeyVariable = "MINIO_KMS_SECRET_KEY"
+
 // applyMasterKey makes MinIO's static master key the cluster secret of a single server. As in MinIO,
 // a stolen drive then does not reveal encrypted objects. A cluster needs its own secret, because that
 // secret also authenticates the nodes, and many setups use a master key from a public example.
 func (t *translation) applyMasterKey() {
-	const variable = "MINIO_KMS_SECRET_KEY"
+	const variable = masterKeyVariable
 	_, key, _ := strings.Cut(t.get(variable), ":")
 	// MinIO's image sets the default name even if there is no such file.
 	if file := t.values[variable+"_FILE"]; t.values[variable]+key == "" && file != "" && file != "kms_master_key" {
@@ -244,8 +294,10 @@ func (t *translation) applyMasterKey() {
 	if t.values[variable]+key == "" || t.flags.Changed("join") {
 		return
 	}
-	if slices.ContainsFunc(t.Data, func(dir string) bool { return cmdline.FileExists(filepath.Join(dir, keyring.SecretFileName)) }) {
-		t.warnf("%s is ignored, because the drives already have a generated cluster secret", variable)
+	if slices.ContainsFunc(t.dirs, func(dir string) bool {
+		return cmdline.FileExists(filepath.Join(t.Volume.DataDir(dir), keyring.SecretFileName))
+	}) {
+		t.warnf("%s is not used as the cluster secret, because the drives already have a generated one", variable)
 		return
 	}
 	var err error

@@ -14,8 +14,6 @@ func (t *translation) checkUnsupported() {
 		protects bool // the value that turns the protection on
 		advice   string
 	}{
-		{"MINIO_KMS_AUTO_ENCRYPTION", true, "set default encryption on each bucket"},
-		{"MINIO_SSE_AUTO_ENCRYPTION", true, "set default encryption on each bucket"},
 		{"MINIO_WORM", true, "create the buckets with object lock"},
 		{"MINIO_API_ROOT_ACCESS", false, "set a random root password that nobody uses"},
 	} {
@@ -26,8 +24,19 @@ func (t *translation) checkUnsupported() {
 	for _, name := range t.withPrefix("MINIO_POLICY_PLUGIN_URL", "MINIO_POLICY_OPA_URL", "MINIO_IAM_OPA_URL") {
 		refuse(name, "express the rules as IAM policies")
 	}
+	refuseTakeover := func(name, reason string) {
+		t.used[name] = true
+		t.errs.Add(fmt.Errorf("%s is set, and Holdfast cannot read %s; import the data from the running MinIO instead (docs/start/migrate.md)", name, reason))
+	}
+	if name := "MINIO_ETCD_ENDPOINTS"; len(t.Volume.Dirs) > 0 && t.get(name) != "" {
+		refuseTakeover(name, "the users and policies in etcd")
+	}
 	for _, name := range t.withPrefix("MINIO_KMS_KES_ENDPOINT", "MINIO_KMS_SERVER", "MINIO_KMS_VAULT_ENDPOINT", "MINIO_SSE_VAULT_ENDPOINT") {
-		refuse(name, "set HOLDFAST_VAULT_ADDRESS to keep the master keys in Vault")
+		if len(t.Volume.Dirs) > 0 {
+			refuseTakeover(name, "drives whose keys are in KES or another key service")
+		} else {
+			refuse(name, "set HOLDFAST_VAULT_ADDRESS to keep the master keys in Vault")
+		}
 	}
 	for _, name := range t.withPrefix("MINIO_KMS_MASTER_KEY", "MINIO_SSE_MASTER_KEY") {
 		refuse(name, "set HOLDFAST_CLUSTER_SECRET to keep the secret off the drives")

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"holdfast/cli/cmdline"
+	"holdfast/internal/vfs"
+	"holdfast/node/drive"
 	"holdfast/server"
 )
 
@@ -45,7 +47,9 @@ func resolveDriveDirs(flag string, paths []string) ([]string, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--%s: %w", flag, err)
 	}
-	firstStart := !slices.ContainsFunc(paths, func(d string) bool { return cmdline.FileExists(filepath.Join(d, "drive.json")) })
+	firstStart := !slices.ContainsFunc(paths, func(d string) bool {
+		return cmdline.FileExists(filepath.Join(drive.DataDir(vfs.OS{}, d), "drive.json"))
+	})
 	for _, d := range paths {
 		d, err := cmdline.ExpandHome(d)
 		if err != nil {
@@ -91,25 +95,4 @@ func warnAboutJoinedPaths(dirs []string, log *slog.Logger) {
 			log.Warn("drive path looks like a list of directories, but is used as a single drive; pass one --data flag per drive", "path", d)
 		}
 	}
-}
-
-// checkNoMinIOData returns an error if one of dirs holds MinIO's data instead of a drive.
-func checkNoMinIOData(dirs []string) error {
-	for _, dir := range dirs {
-		if cmdline.FileExists(filepath.Join(dir, ".minio.sys")) && !cmdline.FileExists(filepath.Join(dir, "drive.json")) {
-			return fmt.Errorf(`%s contains MinIO's data (.minio.sys), which Holdfast cannot read in place. To move it:
-  1. Keep MinIO running on this volume.
-  2. Start Holdfast on a new, empty volume.
-  3. Write MINIO_ROOT_USER=... and MINIO_ROOT_PASSWORD=... to the file old.env, with mode 0600.
-  4. Copy the users and buckets ("holdfast admin import --help" explains each step):
-       holdfast admin import source add old --url http://MINIO:9000 --credentials-file old.env
-       holdfast admin import plan old
-       holdfast admin import users old
-       holdfast admin import start old
-       holdfast admin import verify old
-       holdfast admin import switch old
-       holdfast admin import finish old`, dir)
-		}
-	}
-	return nil
 }

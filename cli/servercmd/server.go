@@ -11,6 +11,7 @@ import (
 	"os/signal"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -34,8 +35,11 @@ type serverFlags struct {
 	secretsDir      string
 	consoleAddress  string
 	allowWeak       bool
+	dryRun          bool
 	minioMode       bool
 	minio           miniomode.Result // zero unless minioMode is set
+	ignoredSettings []string
+	storedSettings  []byte // see withStoredSettings
 }
 
 // NewServerCmd returns "holdfast server". The server reports the given version.
@@ -64,6 +68,7 @@ every data directory. MINIO_ROOT_USER and MINIO_ROOT_PASSWORD are accepted as ro
 
 With --minio-compatible, or if the program is called minio, the server also accepts MinIO's other
 variables, its flags and its drive URLs, and is as lenient with requests as MinIO (docs/start/minio.md).
+It takes over drives that MinIO has written, and keeps its own data in their subdirectory .holdfast.
 
 HTTPS and HTTP share one port. Without --tls-cert and --tls-key, the server generates its own
 certificate. Clients must then trust its CA, which is ca.pem in --certs-dir. The "ready" log message
@@ -83,7 +88,7 @@ Durations: 30s, 15m, 12h, 7d.`,
   holdfast server --tls-cert cert.pem --tls-key key.pem --trusted-proxy 10.0.0.0/8 …`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return server.ExplainPermissionError(f.serve(cmd, args))
+			return server.ExplainPermissionError(f.withStoredSettings(cmd, func() error { return f.serve(cmd, args) }))
 		},
 	}
 	flags := cmd.Flags()
@@ -101,6 +106,8 @@ Durations: 30s, 15m, 12h, 7d.`,
 	cmdline.BoolVar(flags, &f.base.HTTPSOnly, "https-only", false, "reject requests over plain HTTP, except for health checks")
 	cmdline.BoolVar(flags, &f.allowWeak, "allow-weak-password", false, "accept a root password that equals the user name or is MinIO's default, with a warning")
 	cmdline.BoolVar(flags, &f.minioMode, miniomode.Flag, false, "accept MinIO's flags and variables, and the requests that MinIO accepts (default: on if the program is called minio)")
+	flags.StringArrayVar(&f.ignoredSettings, miniomode.IgnoreFlag, nil, "`section` of the settings from \"mc admin config\" to ignore on MinIO's drives, such as policy_plugin, notify_webhook:NAME or all; repeatable")
+	cmdline.BoolVar(flags, &f.dryRun, "dry-run", false, "only report what a takeover of MinIO's drives would do, even while MinIO runs; the exit status is 1 if it would stop")
 	f.settings.bind(flags)
 	f.networkFlags.bind(flags)
 	return cmd
@@ -110,27 +117,37 @@ Durations: 30s, 15m, 12h, 7d.`,
 func (f *serverFlags) load(cmd *cobra.Command, args []string) (cfg server.Config, err error) {
 	settingsErr := f.applyEnvAndFile(cmd)
 	if errors.As(settingsErr, new(configFileError)) { // every setting in the file would be reported as missing
-		return cfg, listConfigErrors(settingsErr)
+		return cfg, settingsErr
+	}
+	if f.dryRun {
+		f.logLevel = "error" // the report includes the warnings
 	}
 	if f.minioMode {
-		if f.minio, err = miniomode.Apply(cmd.Context(), cmd.Flags(), args, os.Environ()); err != nil {
-			return cfg, listConfigErrors(settingsErr, err) // the other settings are incomplete
-		}
+		f.minio, err = miniomode.Apply(cmd.Context(), cmd.Flags(), f.minioConfig(args))
 		f.ldap.BindPassword = f.minio.LDAPPassword
 		args, f.warnings = f.minio.Data, slices.Concat(f.minio.Warnings, local.EnvWarnings(cmd.Root(), f.minio.Unused, false))
+		if err != nil {
+			return cfg, errors.Join(settingsErr, err) // the other settings are incomplete
+		}
 	}
 	cfg, err = f.config(args)
-	return cfg, listConfigErrors(settingsErr, err)
+	if err != nil && len(f.minio.StoredSections) > 0 && !f.dryRun {
+		cfg.Logger.Warn("the options include MinIO's stored settings; see --"+miniomode.IgnoreFlag, "sections", strings.Join(f.minio.StoredSections, ","))
+	}
+	return cfg, errors.Join(settingsErr, err)
 }
 
 func (f *serverFlags) serve(cmd *cobra.Command, args []string) error {
 	cfg, err := f.load(cmd, args)
+	if f.dryRun {
+		return f.reportTakeover(cmd, err)
+	}
 	if err != nil {
-		return err
+		return listConfigErrors(err)
 	}
 	var ready func(server.Ready) error
 	if f.minioMode {
-		if ready, err = addBucketDirectories(&cfg); err != nil {
+		if ready, err = f.prepareMinIOMode(&cfg); err != nil {
 			return err
 		}
 	}
@@ -142,21 +159,20 @@ func (f *serverFlags) serve(cmd *cobra.Command, args []string) error {
 
 // addBucketDirectories makes the server create a bucket for each empty directory on its drives. The
 // returned function must be called when the server is ready.
-func addBucketDirectories(cfg *server.Config) (func(server.Ready) error, error) {
+func addBucketDirectories(cfg *server.Config) (func(), error) {
 	inUse := slices.Concat(cfg.Data, cfg.Metadata, []string{cfg.CertsDir, cfg.Audit.Dir})
 	cfg.Bootstrap.LateBuckets = func(ctx context.Context) iter.Seq[string] {
 		return miniomode.WatchBucketDirectories(ctx, cfg.Data, inUse)
 	}
 	buckets, err := miniomode.TakeBucketDirectories(cfg.Data, inUse)
 	cfg.Bootstrap.Buckets = append(cfg.Bootstrap.Buckets, buckets...)
-	return func(server.Ready) error {
+	return func() {
 		if len(buckets) == 0 {
-			return nil
+			return
 		}
 		if err := miniomode.ForgetBucketDirectories(cfg.Data); err != nil {
 			cfg.Logger.Warn("cannot delete the directories that became buckets; the next start creates the buckets again", "error", err)
 		}
-		return nil
 	}, err
 }
 
@@ -180,12 +196,12 @@ func (f *serverFlags) config(args []string) (server.Config, error) {
 	}
 	cfg.Data, err = resolveDataDirs(slices.Concat(f.data, args))
 	errs.Add(err)
-	errs.Add(checkNoMinIOData(cfg.Data))
 	cfg.Metadata, err = resolveDriveDirs(metadataFlag, f.metadata)
 	errs.Add(err)
 	cfg.Rotational, err = parseDiskTypes(f.diskTypes, slices.Concat(cfg.Data, cfg.Metadata))
 	errs.Add(err)
 	warnAboutJoinedPaths(cfg.Data, cfg.Logger)
+	errs.Add(f.useMinIODrives(&cfg))
 	cfg.Root, err = f.rootCredentials()
 	errs.Add(err)
 	cfg.Secret, cfg.Bootstrap.BucketPolicies, cfg.Bootstrap.Targets = f.minio.Secret, f.minio.BucketPolicies, f.minio.Targets

@@ -69,6 +69,7 @@ func (s *settings) bind(f *pflag.FlagSet) {
 	f.StringVar(&s.ownership, "default-object-ownership", string(acl.Enforced),
 		"object ownership of buckets created without x-amz-object-ownership: BucketOwnerEnforced (ACLs off), BucketOwnerPreferred or ObjectWriter")
 	cmdline.BoolVar(f, &s.base.BlockSSEC, "block-sse-c", false, "reject SSE-C uploads, except to buckets whose encryption settings allow them")
+	cmdline.BoolVar(f, &s.base.AutoEncryption, "auto-encryption", false, "encrypt new objects with SSE-S3 if neither the request nor the bucket specifies encryption")
 	f.StringArrayVar(&s.buckets, "buckets", nil, "`bucket` to create at startup if it does not exist; repeatable")
 	cmdline.PathVar(f, &s.bootstrap, "bootstrap", "", "YAML `file` with buckets, users and policies to create or update at startup; nothing is deleted")
 	cmdline.BoolVar(f, &s.base.Console, "console", s.base.Console, "serve the web console at /-/console/")

@@ -64,7 +64,7 @@ func TestServerReportsAllConfigurationErrors(t *testing.T) {
 		"--tls-cert", "x", "--join", "a:b", "--repair-after", "0s", "--drain-timeout", "0s", "--advertise", "me")
 	checkMentions(t, errs, "line 1: zone: want a single value", `line 2: expect: invalid number "many"`, `line 3: unknown setting "zoen"`,
 		"HOLDFAST_CONSOLE", "HOLDFAST_SCRUB_INTERVAL", "--scheme", "loud", "--tls-key", "--join a:b", "--repair-after", "--drain-timeout",
-		"holdfast admin import", "set MINIO_ROOT_PASSWORD to", "holdfast secret new")
+		"--minio-compatible", "set MINIO_ROOT_PASSWORD to", "holdfast secret new")
 	if strings.Contains(errs, "strconv") || strings.Count(errs, "line 1") != 1 {
 		t.Errorf("the message has parser details or repeats a line number: %s", errs)
 	}

@@ -79,7 +79,7 @@ func (s *spaceTracker) init(cfg Config) error {
 		return fmt.Errorf("drive: cannot determine the file system size of %s; use a file system such as ext4 or XFS", s.path)
 	}
 	if s.reserve == 0 {
-		s.reserve = min(max(s.last.Total/100, minReserve), maxReserve)
+		s.reserve = DefaultReserve(s.last.Total)
 	}
 	s.commitBtrfsIfLowOnSpace(s.last.Free)
 	s.last.Free, s.inodes = s.limitByInodes(s.last.Free)
@@ -313,3 +313,6 @@ func (s *spaceTracker) release(n int64) {
 	defer s.mu.Unlock()
 	s.pending -= n
 }
+
+// DefaultReserve returns the bytes that a drive keeps free on a file system of the given size.
+func DefaultReserve(total int64) int64 { return min(max(total/100, minReserve), maxReserve) }
