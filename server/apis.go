@@ -67,7 +67,7 @@ func (s *server) newS3Server(engine *object.Engine, accessStore *access.Store, n
 		BlockSSEC: s.cfg.BlockSSEC, AutoEncryption: s.cfg.AutoEncryption, MinIO: minio, Targets: replication, Replicas: replication,
 		Directory: accessStore, Sources: accessStore, DefaultOwnership: s.cfg.DefaultOwnership,
 		Console: s.cfg.Console, Logger: s.cfg.Logger, Metrics: s.metrics, Audit: s.audit, AccessLogs: s.accessLogs,
-		Traces: &s.frontend.traces, LastMetadataBackup: s.backups.LastObjectBackup,
+		Traces: &s.frontend.traces, LastMetadataBackup: s.backups.LastObjectBackup, MinIOBuckets: s.bucketsWithMinIOFiles,
 		ImportingBuckets: func(ctx context.Context) ([]string, error) { return importer.UnfinishedBuckets(ctx, s.core.meta) },
 	})
 }
@@ -90,7 +90,7 @@ func (s *server) newConsole() http.Handler {
 func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore *access.Store, keys kms.KMS) (*importer.Importer, error) {
 	return importer.New(importer.Config{
 		Engine: engine, Metadata: s.core.meta, S3: api, Users: accessStore, Region: s.cfg.Region, Secret: s.cfg.root, Logger: s.cfg.Logger,
-		Root: s.rootCredentials(), Targets: s.core.storage.events.Load().targets,
+		Root: s.rootCredentials(), Targets: s.core.storage.events.Load().targets, Takeover: s.takeoverConfig(), Standalone: s.network == nil,
 		Options: importer.ServerOptions{
 			AnyRegion: s.cfg.AnyRegion, IgnoreACLs: s.cfg.IgnoreACLs, PlaceholderRoles: s.cfg.PlaceholderRoles, SecretsOverHTTP: s.cfg.SecretsOverHTTP,
 			PostSignatureV2: s.cfg.PostSignatureV2, PresignUnsignedSSEC: s.cfg.PresignUnsignedSSEC, CORSOrigins: s.cfg.CORSOrigins, Domains: s.cfg.Domains,
@@ -106,7 +106,8 @@ func (s *server) newImporter(engine *object.Engine, api *s3.Server, accessStore 
 const maxBootstrapWait = 10 * time.Second
 
 // newBootstrap creates the component that applies the --bootstrap file. It first creates the
-// --buckets and the targets, so it must be called before the server accepts requests.
+// --buckets and the targets, so it must be called before the server accepts requests. During a
+// takeover it creates only the targets, which MinIO's notification rules reference.
 func (s *server) newBootstrap(ctx context.Context, engine *object.Engine, api *s3.Server, accessStore *access.Store) *bootstrap.Applier {
 	a := &bootstrap.Applier{Source: s.cfg.Bootstrap, S3: client.NewLocal(api, s.rootCredentials(), s.cfg.Region),
 		Users: accessStore, Quotas: engine, Explain: ExplainPermissionError, Logger: s.cfg.Logger}
@@ -116,10 +117,18 @@ func (s *server) newBootstrap(ctx context.Context, engine *object.Engine, api *s
 	}
 	a.Targets = bootstrapTargets{s.core.storage.events.Load().targets}
 	s.bootstrap.Store(a)
+	if s.takeover.enabled {
+		applyAtStartup(ctx, &bootstrap.Applier{Source: bootstrap.Source{Targets: a.Source.Targets}, Targets: a.Targets, Users: a.Users, Logger: a.Logger})
+	} else {
+		applyAtStartup(ctx, a)
+	}
+	return a
+}
+
+func applyAtStartup(ctx context.Context, a *bootstrap.Applier) {
 	ctx, cancel := context.WithTimeout(ctx, maxBootstrapWait)
 	defer cancel()
 	a.ApplyAtStartup(ctx)
-	return a
 }
 
 // rootCredentials returns the credentials with which the server signs its internal requests.

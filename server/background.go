@@ -64,11 +64,11 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 		groupMembers, reading = s.network.groupMembers, s.network.broadcaster.ActiveReads
 		dial = s.dialPeer
 	}
-	guard := &cluster.DeletionGuard{Metadata: c.meta, Status: s.groupStatus}
+	s.deletions = &cluster.DeletionGuard{Metadata: c.meta, Status: s.groupStatus}
 	r, err := repair.New(repair.Config{
 		Metadata: c.meta, Shards: c.fanout, Drives: c.drives, LocalDrives: c.storage.routes.All, Layout: s.directory,
 		Groups: host, Dial: dial, IsHeld: s.held.Load, RepairAfter: s.cfg.Network.RepairAfter, Now: s.cfg.Now, Logger: s.cfg.Logger,
-		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading, Guard: guard, IsQuarantined: c.storage.hasQuarantinedReplica,
+		ReclaimAfter: s.cfg.ReclaimAfter, StandbyLag: host.StandbyLag, ActiveReads: reading, Guard: s.deletions, IsQuarantined: c.storage.hasQuarantinedReplica,
 		ScrubInterval: s.cfg.ScrubInterval, ScrubDrive: c.storage.opener.VerifyAndRepair, ReadObjects: s.verifyGroupObjects, MarkSuspect: s.broadcastSuspect,
 		OnRecoveries: s.restoreGuard.ObserveRecoveries,
 	})
@@ -89,7 +89,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	if err != nil {
 		return err
 	}
-	l, err := s.newLifecycleRunner(c, guard)
+	l, err := s.newLifecycleRunner(c, s.deletions)
 	if err != nil {
 		return err
 	}
@@ -100,7 +100,7 @@ func (s *server) startMaintenance(members *cluster.Membership, extraJobs ...func
 	extraJobs = append(extraJobs, func(ctx context.Context) { r.Run(ctx, s.jobs) }, func(ctx context.Context) { b.Run(ctx, s.jobs) }, members.KeepRegistered)
 	extraJobs = append(extraJobs, s.jobLoop(replicas.Job()))
 	if l != nil {
-		extraJobs = append(extraJobs, s.jobLoop(l.Job()))
+		extraJobs = append(extraJobs, s.frontend.gate.whenOpen(s.jobLoop(l.Job())))
 	}
 	s.onShutdown(stageMaintenance, startBackground(extraJobs...))
 	return nil

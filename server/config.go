@@ -182,8 +182,8 @@ type MinIODrives struct {
 	Dirs []string
 	// MasterKey is MinIO's static master key, or nil. Clients can use its name even without Dirs.
 	MasterKey *miniodisk.MasterKey
-	// OnVolume, if not nil, is called before a node with Dirs scans or serves. It is retried if its
-	// error wraps miniodisk.ErrUnavailable. Run returns any other error.
+	// OnVolume, if not nil, is called before this node scans or serves, if the cluster was formed on
+	// MinIO's drives. It is retried after miniodisk.ErrUnavailable. Run returns any other error.
 	OnVolume func(context.Context, *miniodisk.Volume) error
 }
 
@@ -233,6 +233,8 @@ type config struct {
 	newCluster bool // no formatted drive was found at startup
 	// secretIsGenerated is true if the server generated Secret, either now or at an earlier start.
 	secretIsGenerated bool
+	// minioKeyName is the value for kms.Names.MinIOKey.
+	minioKeyName string
 	// shardBufferBytes is the value for fanout.Config.BufferLimit. It is derived from the cgroup's
 	// memory limit.
 	shardBufferBytes int64

@@ -22,8 +22,9 @@ import (
 // discovery is the result of finding or forming the cluster.
 type discovery struct {
 	clusterSetup
-	former *formation.Participant
-	scheme erasure.Scheme // set only for a newly formed cluster
+	former   *formation.Participant
+	scheme   erasure.Scheme          // set only for a newly formed cluster
+	founders []formation.PlannedNode // likewise
 }
 
 // discoverCluster finds the existing cluster, or forms a new one with the other nodes. It blocks
@@ -120,7 +121,7 @@ func (di *discovery) runFormation(ctx context.Context, n *network, unjoined bool
 // applyPlan copies the scheme, this node's drive IDs and the initial replica placement from the
 // formation plan.
 func (di *discovery) applyPlan(plan *formation.Plan, self id.Node) {
-	di.scheme, di.drives = plan.Scheme, map[string]id.Drive{}
+	di.scheme, di.founders, di.drives = plan.Scheme, plan.Nodes, map[string]id.Drive{}
 	for _, d := range plan.Drives(self) {
 		di.drives[d.Path] = d.ID
 	}

@@ -62,6 +62,7 @@ type frontend struct {
 	client func(*http.Request) (address string, secure bool)
 	former atomic.Pointer[formation.Participant] // reports which nodes startup is waiting for; nil if standalone
 
+	gate     gate
 	requests wait.Counter
 	traces   trace.Hub
 }
@@ -124,9 +125,9 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	forAdmin := ours && strings.HasPrefix(r.URL.Path, admin.Prefix)
-	h := f.apis.Load()
+	h := f.handlersFor(forAdmin)
 	for h == nil && !ours && time.Now().Before(f.holdUntil) && wait.Sleep(r.Context(), startPollInterval) == nil {
-		h = f.apis.Load()
+		h = f.handlersFor(forAdmin)
 	}
 	forIAM := r.URL.Path == "/" && (iam.IsSignedRequest(r) || !hosted && iam.IsUnsignedSTSRequest(r))
 	if ours || h == nil || forIAM { // api/s3 manages its own deadlines
@@ -148,6 +149,15 @@ func (f *frontend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		h.s3.ServeHTTP(w, r)
 	}
+}
+
+// handlersFor returns the handlers, or nil if the server cannot serve such a request yet.
+func (f *frontend) handlersFor(admin bool) *handlers {
+	h := f.apis.Load() // first, because the gate closes before the handlers are stored
+	if !admin && f.gate.isClosed() {
+		return nil
+	}
+	return h
 }
 
 // isBrowserRootRequest reports whether r appears to come from a user who typed the server's address

@@ -3,9 +3,11 @@ package server
 import (
 	"context"
 	"crypto/rand"
+	"slices"
 	"time"
 
 	"holdfast/api/admin"
+	"holdfast/internal/kind"
 	"holdfast/object"
 	"holdfast/seal"
 	"holdfast/seal/kms"
@@ -35,14 +37,23 @@ func (s *server) openKMS(metadata object.Metadata) (*kms.Envelopes, admin.Master
 	if err != nil {
 		return nil, nil, err
 	}
-	return &kms.Envelopes{S3: builtin, KMS: named, Buckets: buckets, Rand: guarded}, masterKeys{builtin, buckets}, nil
+	return &kms.Envelopes{S3: builtin, KMS: named, Buckets: buckets, Rand: guarded}, masterKeys{builtin, buckets, s.cfg.minioKeyName}, nil
 }
 
 // masterKeys wraps the built-in KMS. When a master key is rotated or disabled, it immediately
 // evicts the corresponding bucket keys from this node's cache.
 type masterKeys struct {
 	*kms.Builtin
-	buckets *kms.BucketKeyCache
+	buckets  *kms.BucketKeyCache
+	minioKey string // see kms.Names.MinIOKey
+}
+
+// Create implements admin.MasterKeys.
+func (m masterKeys) Create(ctx context.Context, name string) error {
+	if name != "" && name == m.minioKey {
+		return kind.New(kind.Conflict, "%q is the name of MINIO_KMS_SECRET_KEY, and already selects the default key", name)
+	}
+	return m.Builtin.Create(ctx, name)
 }
 
 // Rotate implements admin.MasterKeys.
@@ -59,10 +70,31 @@ func (m masterKeys) Disable(ctx context.Context, name string) error {
 	return err
 }
 
+// loadMinIOKeyName makes the name of MinIO's master key select the default key. A master key that
+// the operator has created with that name takes precedence, so that its permissions still apply.
+func (s *server) loadMinIOKeyName(ctx context.Context) error {
+	if s.cfg.MinIO.MasterKey == nil || s.cfg.Vault != nil {
+		return nil
+	}
+	builtin, err := kms.NewBuiltin(kms.Config{Secret: s.cfg.root, Store: object.KeyStore{Metadata: s.core.meta}, Rand: rand.Reader, Now: time.Now})
+	if err != nil {
+		return err
+	}
+	defer builtin.Close()
+	keys, err := builtin.List(ctx)
+	if err != nil {
+		return kind.Wrap(kind.Unavailable, err, "list the master keys")
+	}
+	if name := s.cfg.MinIO.MasterKey.Name(); !slices.ContainsFunc(keys, func(k kms.KeyInfo) bool { return k.Name == name }) {
+		s.cfg.minioKeyName = name
+	}
+	return nil
+}
+
 // kmsNames returns the settings for converting between master key names and ARNs. account is the ID
 // of the first account, which owns all master keys.
-func (c *Config) kmsNames(account string) kms.Names {
-	n := kms.Names{Region: c.Region, Account: account}
+func (c *config) kmsNames(account string) kms.Names {
+	n := kms.Names{Region: c.Region, Account: account, MinIOKey: c.minioKeyName}
 	if c.Vault != nil {
 		n.Default = c.Vault.Key
 	}

@@ -57,10 +57,16 @@ func (s *server) checkQuorum(ctx context.Context, writes, maintenance bool) (rea
 	if !s.isEngineRunning() {
 		return nil, false
 	}
+	if reasons := s.frontend.gate.reasons(); reasons != nil {
+		return reasons, true
+	}
 	if maintenance {
 		after := s.operator.AvailabilityAfterStop(ctx)
 		if !after.Reads {
 			reasons = append(reasons, "some reads would fail without this node")
+		}
+		if after.NeedsMinIOFiles {
+			reasons = append(reasons, "some data has not been converted yet, and may need MinIO's files on this node")
 		}
 		if writes && !after.Writes {
 			reasons = append(reasons, "writes would fail without this node")

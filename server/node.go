@@ -8,6 +8,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/broadcast"
+	"holdfast/exchange/miniodisk/remote"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
 	"holdfast/internal/roster"
@@ -44,14 +45,15 @@ func (s *server) openNode(ctx context.Context) error {
 	}); err != nil {
 		return errors.Join(err, st.close())
 	}
-	if err := n.serve(st.routes, st.host, entry.former.Register, n.broadcaster.Register, n.operators.Register, n.repairs.Register, n.backups.Register, s.diagnostics.Register); err != nil {
+	if err := n.serve(st.routes, st.host, entry.former.Register, n.broadcaster.Register, n.operators.Register, n.repairs.Register, n.backups.Register, s.diagnostics.Register,
+		remote.Service(s.takeover.drives).Register); err != nil {
 		return errors.Join(err, st.close())
 	}
 	st.startReopener(func(d *drive.Drive) {
 		st.routes.Add(d)
 		n.directory.AddLocal(d)
 	}, n.driveStatuses, n.router.Status)
-	s.initialScheme = entry.scheme
+	s.initialScheme, s.founders = entry.scheme, entry.founders
 	s.discardFormationPlan = func() error { return entry.former.MarkJoined(entry.cluster) }
 	if err := s.initCore(&core{storage: st, drives: routes, placer: cluster.Placer{Directory: n.directory}}, n.router); err != nil {
 		return err

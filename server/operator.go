@@ -26,6 +26,9 @@ func (s *server) newOperator(accessStore *access.Store) (*operations.Operator, e
 	if len(s.cfg.Data) > 0 { // a front node cannot add drives, because they would be missing after every restart
 		cfg.AddDrive, cfg.Locate = s.addDrive, s.checkNewDrivePath
 	}
+	if s.takeover.enabled {
+		cfg.MinIOFiles = &operations.MinIOFiles{AreNeeded: s.needsMinIOFiles, AreOn: mayHoldMinIOFiles}
+	}
 	if n == nil {
 		cfg.Node, cfg.LevelActive = standaloneNodeID(c.storage.cluster), s.newRollbackGuard(c.storage)
 	} else {

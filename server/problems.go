@@ -40,7 +40,7 @@ func (s *server) condition(accessStore *access.Store) operations.Condition {
 		c.Problems = append(c.Problems, certificateProblems(shown.Leaf, cmp.Or(s.cfg.TLSCert, filepath.Join(s.cfg.certsDir(), "public.crt")), now)...)
 	}
 	c.Problems = slices.Concat(c.Problems, s.limits.problems(sysinfo.ProcessLimits()), s.bootstrapProblems(), s.core.storage.snapshotProblems(), passwordProblems(s.cfg.Root))
-	c.Problems = append(c.Problems, s.network.copyProblems()...)
+	c.Problems = slices.Concat(c.Problems, s.network.copyProblems(), s.frontend.gate.problems())
 	for _, problem := range accessStore.DirectoryProblems() {
 		c.Problems.Add(health.LDAPFailing, health.Subject{}, "To test a sign-in, run `holdfast admin ldap check USER`", "%s", problem)
 	}
@@ -51,10 +51,15 @@ func (s *server) condition(accessStore *access.Store) operations.Condition {
 	return c
 }
 
-// exchangeProblems returns the problems of event delivery, and of replication in both directions.
+// exchangeProblems returns the problems of event delivery, of replication in both directions, and
+// of the takeover.
 func (s *server) exchangeProblems(ctx context.Context, accessStore *access.Store) (l health.List, err error) {
 	if d := s.core.storage.events.Load(); d != nil {
 		l, err = d.targets.Problems(ctx)
+	}
+	if !s.frontend.gate.isClosed() {
+		summary, takeoverErr := s.readTakeover(ctx)
+		l, err = append(l, takeoverProblems(&summary)...), cmp.Or(err, takeoverErr)
 	}
 	rejected, rejectedErr := accessStore.RejectedSources(ctx)
 	for _, r := range rejected {

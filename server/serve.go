@@ -19,6 +19,7 @@ import (
 	"holdfast/cluster"
 	"holdfast/cluster/datacount"
 	"holdfast/cluster/diagnostics"
+	"holdfast/cluster/formation"
 	"holdfast/cluster/growth"
 	"holdfast/cluster/jobs"
 	"holdfast/cluster/lifecycle"
@@ -56,10 +57,11 @@ type server struct {
 
 	http                 *http.Server
 	directory            *cluster.Directory
-	network              *network       // nil if standalone
-	initialScheme        erasure.Scheme // set only for a newly formed cluster
-	discardFormationPlan func() error   // nil if standalone
-	address              string         // the actual listen address
+	network              *network                // nil if standalone
+	initialScheme        erasure.Scheme          // set only for a newly formed cluster
+	founders             []formation.PlannedNode // set only for a newly formed cluster
+	discardFormationPlan func() error            // nil if standalone
+	address              string                  // the actual listen address
 	engine               atomic.Pointer[object.Engine]
 	api                  atomic.Pointer[s3.Server]
 	operator             *operations.Operator                              // nil until the engine has started
@@ -76,7 +78,9 @@ type server struct {
 	growth               atomic.Pointer[growth.Recorder] // nil until the engine has started
 	jobs                 *jobs.Runner                    // nil until the system group has responded
 	restoreGuard         *restoreguard.Guard             // nil until the system group has responded
+	deletions            *cluster.DeletionGuard          // nil until the system group has responded
 	missing              missingVersions
+	takeover             takeover
 	shutdown             shutdownHooks
 
 	certificate   servingCertificate
@@ -102,7 +106,7 @@ type core struct {
 
 // Run runs a server until ctx is done, and then shuts it down gracefully: it drains in-flight
 // requests, stops background work, and closes the replicas and drives. If ready is not nil, it is
-// called once all groups have leaders.
+// called once all groups have leaders, and a takeover has scanned MinIO's drives.
 func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err error) {
 	cfg := config{Config: serverConfig}
 	if err := cfg.validate(); err != nil {
@@ -129,7 +133,7 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 	if err := openKeyring(&cfg); err != nil {
 		return err
 	}
-	s := &server{cfg: cfg, startTime: time.Now()}
+	s := &server{cfg: cfg, startTime: time.Now(), takeover: takeover{drives: cfg.findMinIODrives()}}
 	if s.diagnostics, err = s.newDiagnostics(recentLog); err != nil {
 		return err
 	}
@@ -157,6 +161,9 @@ func Run(ctx context.Context, serverConfig Config, ready func(Ready) error) (err
 		return err
 	}
 	if err := s.joinAndWaitReady(ctx); err != nil {
+		return filterStartupError(ctx, err)
+	}
+	if err := s.awaitTakeover(ctx); err != nil {
 		return filterStartupError(ctx, err)
 	}
 	s.cancelStartup.Store(nil)
@@ -328,6 +335,9 @@ func (s *server) registerAndStart(
 		s.directory.NotifyLayoutChanged()
 		return retry(ctx, "the cluster layout", func(ctx context.Context) error { return s.directory.WaitLayout(ctx, state.Version) })
 	}
+	if err := retry(ctx, "a metadata quorum", s.recordMinIOOrigin); err != nil {
+		return err
+	}
 	members.EmptyPaths = s.core.storage.emptyDirs
 	if err := register(); err != nil {
 		return err
@@ -350,6 +360,12 @@ func (s *server) registerAndStart(
 		}
 	}
 	if err := retry(ctx, "a metadata quorum", s.recordLiveCopy); err != nil {
+		return err
+	}
+	if err := retry(ctx, "a metadata quorum", s.loadMinIOOrigin); err != nil {
+		return err
+	}
+	if err := retry(ctx, "a metadata quorum", s.loadMinIOKeyName); err != nil {
 		return err
 	}
 	s.startRestoreGuard()
@@ -424,6 +440,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 		return err
 	}
 	engine.SetOrigins(imports)
+	s.takeover.imports = imports
 	growthRecorder, err := s.newGrowthRecorder(engine, operator)
 	if err != nil {
 		return err
@@ -439,7 +456,7 @@ func (s *server) startEngine(ctx context.Context, scheme erasure.Scheme) error {
 		loops = append(loops, runJobs, s.backups.WatchHolds, operator.AutoFinishUpgrades, s.registerLateDrives, c.storage.watchQuarantine, s.watchLostShards)
 	}
 	if !s.cfg.Bootstrap.IsZero() {
-		loops = append(loops, s.newBootstrap(ctx, engine, api, accessStore).Run)
+		loops = append(loops, s.frontend.gate.whenOpen(s.newBootstrap(ctx, engine, api, accessStore).Run))
 	}
 	s.onShutdown(stageJobs, startBackground(loops...))
 	operators, err := admin.New(admin.Config{

@@ -71,6 +71,9 @@ func (s *server) checkReadiness(r *http.Request) (reasons, degraded []string) {
 		}
 		return append(degraded, "waiting for the metadata"), nil
 	}
+	if reasons := s.frontend.gate.reasons(); reasons != nil {
+		return reasons, degraded
+	}
 	view := s.directory.View()
 	scheme := view.Scheme
 	if n, want := s.countWritableDrives(c), view.LargeWriteScheme(view.Candidates()).WriteQuorum(); n < want {
