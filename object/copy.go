@@ -26,7 +26,9 @@ func (e *Engine) Copy(ctx context.Context, r CopyRequest) (PutResult, error) {
 func (e *Engine) tryCopy(ctx context.Context, r CopyRequest, version id.Version) (PutResult, error) {
 	src, err := e.openCopySource(ctx, r.Source, needBytes)
 	if err == nil && r.needsLocalSource(src) {
-		src, err = e.openCopySource(ctx, r.Source, needLocalData)
+		if local, localErr := e.openCopySource(ctx, r.Source, needLocalData); !kind.Is(localErr, kind.Full) {
+			src, err = local, localErr
+		}
 	}
 	if err != nil {
 		return PutResult{}, err

@@ -188,11 +188,11 @@ func (b *backfiller) start(ctx context.Context, e *object.VersionEntry) {
 }
 
 func (b *backfiller) copyData(ctx context.Context, e *object.VersionEntry) error {
-	if b.space != nil {
-		if !b.space.reserve(e.Size) {
+	if b.from.space != nil {
+		if !b.from.space.reserve(e.Size) {
 			return errNoRoom
 		}
-		defer b.space.release(e.Size)
+		defer b.from.space.release(e.Size)
 	}
 	stub, err := b.to.LookupRemoteVersion(ctx, b.bucket, e.Key, e.Identity)
 	if err != nil || stub == nil {

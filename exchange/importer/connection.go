@@ -35,6 +35,7 @@ type remote struct {
 	backend
 	s3           *s3Source    // the backend if the source is a running store, otherwise nil
 	drives       *driveSource // the backend if the source is MinIO's drives, otherwise nil
+	space        *spaceBudget // set for a takeover, whose source shares the drives
 	name         string
 	address      string         // URL in lower case, without a trailing slash
 	localAccount access.Account // first account of this cluster
@@ -55,7 +56,11 @@ func (i *Importer) newRemote(ctx context.Context, s *Source, secretKey string) (
 		if err != nil {
 			return nil, kind.Wrap(kind.Unavailable, err, "cannot read MinIO's drives")
 		}
-		return newDriveRemote(s.Name, volume), nil
+		r := newDriveRemote(s.Name, volume)
+		if s.InPlace {
+			r.space = &i.space
+		}
+		return r, nil
 	}
 	c, err := client.New(s.URL, s.CA, s.Region, sigv4.Credentials{AccessKey: s.AccessKey, SecretKey: secretKey}, maxParallel)
 	store := &s3Source{Client: c, name: s.Name}

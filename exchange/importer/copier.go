@@ -62,11 +62,9 @@ type copier struct {
 	// deferLargeObjects causes large objects to be imported without their data, which is copied
 	// later. It is set while clients are waiting for the switch to this cluster to complete.
 	deferLargeObjects bool
-	// space is set during a takeover, which imports all versions without their data.
-	space         *spaceBudget
-	objectLock    bool // the bucket has object lock enabled
-	ciphertext    ciphertextSupport
-	rangeVersions int // see Config.RangeVersions
+	objectLock        bool // the bucket has object lock enabled
+	ciphertext        ciphertextSupport
+	rangeVersions     int // see Config.RangeVersions
 }
 
 // syncKey makes the local versions of a key match the source. The local argument lists the existing
@@ -114,7 +112,7 @@ func (c *copier) syncExistingVersion(ctx context.Context, v *version, local []ob
 	switch {
 	case at < 0:
 		return fmt.Errorf("source version %s not found in the local bucket", v.Name)
-	case c.space != nil:
+	case c.from.space != nil: // a takeover copies no data in a pass
 	case local[at].Customer:
 		if err := c.fillStub(ctx, v, true, result); !errors.Is(err, errCustomerKeyRequired) {
 			return err
@@ -194,7 +192,7 @@ func (c *copier) copyVersion(ctx context.Context, v *version, prev id.Version, r
 	var stub, a *object.Adoption
 	var done func()
 	unreadable := v.stored != nil && v.stored.Err != nil // a stub lets the newer versions be copied
-	if !v.Marker && (c.space != nil || unreadable || c.deferLargeObjects && v.Size > maxSwitchCopySize) {
+	if !v.Marker && (c.from.space != nil || unreadable || c.deferLargeObjects && v.Size > maxSwitchCopySize) {
 		if stub, err = c.from.buildStub(ctx, c.bucket, v, c.objectLock); err != nil {
 			return err
 		}

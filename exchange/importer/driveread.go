@@ -39,12 +39,15 @@ func (i *Importer) fetchFromDrives(
 		}
 	}
 	if requireLocal {
+		if from.space != nil && !from.space.hasRoom(v.Size) && !i.hasPurged(ctx) {
+			return nil, kind.New(kind.Full, "The drives are too full to convert this version from MinIO's format. Run \"holdfast admin import purge %s\" first.", from.name)
+		}
 		if err = i.fetchData(ctx, from, v, customerKey); errors.Is(err, errCustomerKeyRequired) {
 			err = kind.New(kind.SSECRequired, "this version from MinIO cannot be converted without its SSE-C key; read it with its key first")
 		}
 		return nil, err
 	}
-	if needsCustomerKey(stored) && (i.space.hasRoom == nil || i.space.hasRoom(fetchWorkers*v.Size)) {
+	if needsCustomerKey(stored) && (from.space == nil || from.space.hasRoom(v.Size) || i.hasPurged(ctx)) {
 		if err := i.fetchInBackground(from, v, customerKey); err != nil {
 			return nil, err
 		}
@@ -57,6 +60,13 @@ func (i *Importer) fetchFromDrives(
 		return readStoredRange(ctx, stored, customerKey, off, n, w)
 	}
 	return o, nil
+}
+
+// hasPurged reports whether a purge has ended. The versions that it had to keep may then use the
+// free space like any upload, because the next purge releases as much.
+func (i *Importer) hasPurged(ctx context.Context) bool {
+	j, _ := loadTakeover(ctx, i.cfg.Metadata) // on error, the next request checks again
+	return j != nil && j.Takeover.Purge != nil && !j.isPurging() && !j.Takeover.Purge.Canceled
 }
 
 // driveReadError converts an error from MinIO's drives for a client. The result is never a 404,

@@ -17,6 +17,9 @@ const maxPolicyNames = 5
 // names.
 const builtInAccount = "aws"
 
+// allowNothing is a policy whose only resource cannot exist.
+const allowNothing = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::-/-"]}]}`
+
 func policyRef(name string) entryRef { return entryRef{Kind: entryPolicy, Name: name} }
 
 func (u *userImport) syncPolicies(ctx context.Context) error {
@@ -36,13 +39,22 @@ func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) e
 	original := u.from.policies[name]
 	doc, notes := miniopolicy.Import(original)
 	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, name))
+	builtIn := here != nil && here.Account == builtInAccount
+	variant, hasVariant := policy.MinIOVariant(name)
 	switch {
 	case err != nil:
 		return err
-	case here != nil && here.Account == builtInAccount && matchesCannedPolicy(string(original), doc.Document, name):
+	case builtIn && matchesCannedPolicy(string(original), doc.Document, name):
 		u.policies[name] = here.ARN()
 		return nil
-	case here != nil && here.Account == builtInAccount && !mapped:
+	case builtIn && u.takeover && hasVariant && matchesCannedPolicy(string(original), string(original), name):
+		u.policies[name] = variant.ARN
+		return nil
+	case builtIn && u.takeover: // a token that names the policy must not get the built-in permissions
+		if mapped = true; doc.Document == "" {
+			doc, _ = miniopolicy.Import([]byte(allowNothing))
+		}
+	case builtIn && !mapped:
 		return nil
 	}
 	for _, text := range notes {
@@ -88,10 +100,11 @@ func (u *userImport) candidateNames(name string, mapped bool) []string {
 // local policy if necessary. It returns false if the local policy differs and must not be changed.
 func (u *userImport) tryMapPolicy(ctx context.Context, name, localName string, doc miniopolicy.Stored) (bool, error) {
 	here, err := ignoreNotFound(u.to.PolicyByName(ctx, u.account, localName))
-	if err != nil || here != nil && here.Account == builtInAccount {
+	builtIn := here != nil && here.Account == builtInAccount
+	if err != nil || builtIn && !u.takeover {
 		return false, err
 	}
-	if here == nil {
+	if here == nil || builtIn {
 		entry := &ledgerEntry{entryRef: policyRef(localName), Origin: name}
 		created, err := u.create(ctx, entry, "create policy "+localName, &u.out.Policies, func() error {
 			m, err := u.to.CreateMinIOPolicy(ctx, access.ManagedPolicy{Account: u.account, Name: localName, Description: access.ImportedDescription}, doc)

@@ -248,12 +248,8 @@ func (r *jobRunner) syncBucket(ctx context.Context, job *Job, state *BucketState
 
 func (r *jobRunner) newCopier(ctx context.Context, job *Job, state *BucketState) (*copier, error) {
 	b, err := r.i.cfg.Engine.HeadBucket(ctx, state.Bucket)
-	c := &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.throttle, verify: state.Current.FullVerify,
-		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock, rangeVersions: r.i.cfg.RangeVersions}
-	if job.Takeover != nil {
-		c.space = &r.i.space
-	}
-	return c, err
+	return &copier{from: r.from, to: r.i.cfg.Engine, bucket: state.Bucket, source: job.Source, throttle: r.throttle, verify: state.Current.FullVerify,
+		verifyOnly: job.State == Switched, deferLargeObjects: job.State == Switching, objectLock: b.ObjectLock, rangeVersions: r.i.cfg.RangeVersions}, err
 }
 
 // nextPass returns the initial state of the next pass. Its start time is never earlier than

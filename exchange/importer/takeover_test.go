@@ -3,7 +3,6 @@ package importer_test
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"io"
 	"io/fs"
@@ -20,6 +19,8 @@ import (
 
 	"holdfast/exchange/importer"
 	"holdfast/exchange/miniodisk"
+	"holdfast/identity/access"
+	"holdfast/identity/policy"
 	"holdfast/internal/id"
 	"holdfast/internal/testsupport/miniotest"
 	"holdfast/internal/testsupport/slowtest"
@@ -32,7 +33,7 @@ type takeover struct {
 	t *testing.T
 	i *importer.Importer
 
-	hasRoom, held, recovered, corruptsCopies, failsRemovals atomic.Bool
+	held, recovered, corruptsCopies, failsRemovals atomic.Bool
 }
 
 type faultyDrive struct {
@@ -84,7 +85,7 @@ func startTakeover(t *testing.T, volume *miniotest.Volume) *takeover {
 			Open: func(ctx context.Context) (*miniodisk.Volume, error) {
 				return miniodisk.Open(ctx, miniodisk.Config{Drives: drives, MasterKey: master})
 			},
-			HasRoom: func(int64) bool { return x.hasRoom.Load() },
+			HasRoom: func(int64) bool { return false },
 			CheckDeletion: func(context.Context) error {
 				if x.held.Load() {
 					return errors.New("a backup is running")
@@ -129,8 +130,10 @@ func (x *takeover) purge(wantKept ...string) *importer.Status {
 	x.startPurge()
 	s := x.await("the purge", func(s *importer.Status) bool { return !s.Takeover.Purge.Ended.IsZero() })
 	if got := x.keysWithFiles(); !slices.Equal(got, wantKept) || s.Summary().FilesRemain != (len(got) > 0) {
-		text, _ := json.Marshal(s)
-		x.t.Fatalf("kept %q, want %q; status: %s", got, wantKept, text)
+		for _, b := range s.BucketStates {
+			x.t.Log(b.Bucket, b.Purge.Failures)
+		}
+		x.t.Fatalf("kept %q, want %q", got, wantKept)
 	}
 	return s
 }
@@ -190,11 +193,14 @@ func TestTakeoverServesEveryVersionAtEachStage(t *testing.T) {
 	if got := s.Summary().Versions; got < int64(len(x.Versions)-1) {
 		t.Errorf("only %d of %d versions are left, although there is no room", got, len(x.Versions))
 	}
+	if user, err := x.Access.Get(t.Context(), x.Access.FirstAccount().ID, access.User, miniotest.UserName); err != nil ||
+		len(user.Attached) != 1 || policy.MinIOName(user.Attached[0].ARN) != "readonly" {
+		t.Errorf("the user's policy has lost its name: %+v, %v", user, err)
+	}
 	x.purge("damaged/rotated", "damaged/rotated.log", "vault/parts.log", "vault/text.log")
 	if x.i.Finish(t.Context(), importer.TakeoverSource, false) == nil {
 		t.Fatal("the takeover was finished although versions are not converted")
 	}
-	x.hasRoom.Store(true)
 	x.await("the conversion with the key", func(s *importer.Status) bool {
 		x.requireVersions(t, slices.DeleteFunc(slices.Clone(x.Versions), func(v miniotest.Version) bool { return !v.SSEC }))
 		return s.Summary().Versions == 2

@@ -160,6 +160,7 @@ type userImport struct {
 	account  string
 	root     string // name of the source's root user; empty if not specified
 	from     *minioExport
+	takeover bool // the source's policies keep their names, which tokens and scripts refer to
 	switched bool // clients use this cluster, so items from earlier imports are no longer changed
 	outdated bool // an item from an earlier import differs after the switch, so nothing is added
 	ledger   *ledger
@@ -196,7 +197,7 @@ func (i *Importer) newUserImport(ctx context.Context, from *remote, export *mini
 		root = cmp.Or(root, earlier)
 	}
 	return &userImport{
-		to: i.cfg.Users, account: i.cfg.Users.FirstAccount().ID, root: root, from: export,
+		to: i.cfg.Users, account: i.cfg.Users.FirstAccount().ID, root: root, from: export, takeover: j != nil && j.Takeover != nil,
 		switched: j != nil && j.isPastFinalPass(), ledger: l, wanted: map[entryRef]bool{}, created: map[string]bool{},
 		users: map[string]*access.Entity{}, policies: map[string]string{}, unrestricted: map[string]bool{},
 		missingDenials: map[string]bool{}, directoryEntities: map[entryRef]*access.Entity{}, out: &ImportedUsers{Notes: []string{}},
