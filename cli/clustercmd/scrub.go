@@ -118,7 +118,7 @@ func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error 
 		if s.JSON {
 			return !st.Scrub.Running, errors.Join(s.PrintJSON(&st.Scrub), failed)
 		}
-		text := formatScrubSummary(&st.Scrub)
+		text := formatScrubSummary(&st.Scrub) + unconvertedNote(st)
 		left := st.Scrub.Total - st.Scrub.Done
 		if rate, known := speed.Observe(st.At, left); known && st.Scrub.Running && left > 0 && isScrubAdvancing(st) {
 			text += fmt.Sprintf(", %s shards/s, about %s left", display.Count(int64(rate)), display.Duration(display.EstimateTimeLeft(left, rate)))
@@ -126,6 +126,14 @@ func startScrub(ctx context.Context, s *session.Session, deep, wait bool) error 
 		line.Show(text)
 		return !st.Scrub.Running, failed
 	})
+}
+
+// unconvertedNote returns a suffix for the scrub summary if some versions have no shards to check.
+func unconvertedNote(s *operations.Status) string {
+	if !slices.ContainsFunc(s.Problems, func(p health.Problem) bool { return p.Code == health.MinIOUnconverted }) {
+		return ""
+	}
+	return "; versions that are only in MinIO's files are NOT checked"
 }
 
 // isScrubAdvancing reports whether the time that a running scrub needs can be estimated.
@@ -222,7 +230,7 @@ func formatScrubSummary(status *operations.ScrubStatus) string {
 }
 
 func printScrub(w *display.Screen, s *operations.Status) {
-	w.PrintField("Scrub", formatScrubSummary(&s.Scrub))
+	w.PrintField("Scrub", formatScrubSummary(&s.Scrub)+unconvertedNote(s))
 	if limit := s.Scrub.LimitPerDrive; limit > 0 {
 		rate := "at most " + display.Rate(limit) + " per drive"
 		if s.Scrub.LimitDefault {

@@ -121,6 +121,15 @@ func TestKeyCheckFailsOnServerWithoutFence(t *testing.T) {
 	}
 }
 
+func TestKeyCommandsReportMinIOFiles(t *testing.T) {
+	f := newKeyFixture(t)
+	f.connectTo(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"registry":{"keys":[],"enforced":true},"uses":[],"minioFiles":true,"checkpoint":{"fenced":true}}`)
+	})
+	f.run(t.Context(), "usage vault", 0, "MinIO's files")
+	f.run(t.Context(), "usage vault --file @old", 2, "import purge minio")
+}
+
 func TestKeyCheckWaitsForImport(t *testing.T) {
 	slowtest.Integration(t)
 	f, ctx := newKeyFixture(t).start(), t.Context()
