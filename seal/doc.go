@@ -132,6 +132,61 @@
 // The label is "checksum" for the checksum of an object or part. A part that has another kind of
 // checksum also stores a CRC-64/NVME, with the label "crc64nvme".
 //
+// # Objects from MinIO
+//
+// An SSE-C object that MinIO encrypted is stored without its customer key, from protocol level 6.
+// It keeps MinIO's object key and ciphertext. Each of its parts is a DARE 2.0 stream: a sequence of
+// packages that consist of a header, up to 65536 bytes of ciphertext, and a tag of 16 bytes.
+//
+//	header          = 0x20 | cipher (1 byte) | plaintext length - 1 (2, little-endian) | nonce (12)
+//	cipher          = 0 for AES-256-GCM, 1 for ChaCha20-Poly1305
+//	additional data = the first 4 bytes of the header
+//
+// All headers of a stream have the same nonce, except that the top bit of its first byte is set
+// only in the last package. To decrypt a package, its number, from 0, is XORed into the last 4
+// bytes of the nonce, little-endian. The conversion checks and removes every header, which leaves
+// the chunk layout above. An empty stream has no package, and is stored as 16 zero bytes.
+//
+// MinIO envelope, version 4. It has no commitment and no origin bucket:
+//
+//	salt, MinIO IV  both hold MinIO's IV, 32 bytes
+//	wrapped key     MinIO's sealed key, 64 bytes: one package that holds the object key
+//	MinIO bucket    the name of the bucket in MinIO, 1 to 63 bytes without a slash
+//	binding tag     32 bytes
+//
+//	package key = HMAC-SHA256(customer key, MinIO IV | "SSE-C" | "DAREv2-HMAC-SHA256" |
+//	                MinIO bucket | "/" | key without a trailing slash)
+//	binding tag = HMAC-SHA256(binding key,
+//	                LP("holdfast/sse-c-minio-binding/v1") LP(bucket ID) LP(key) LP(version ID)
+//	                LP(origin bucket) LP(salt) LP(wrapped key) LP(commitment)
+//	                LP(MinIO IV) LP(MinIO bucket))
+//
+// Rotated MinIO envelope, version 5. A key rotation, or a copy of the object onto itself, creates
+// it. It is like version 1, but keeps the MinIO IV, and derives okm with a different string:
+//
+//	info = LP("holdfast/sse-c-minio/v1") LP(bucket ID) LP(key) LP(version ID) LP(MinIO IV)
+//
+// In another bucket, it remains version 5. It then has an origin bucket as in version 3, and a
+// binding tag as in version 4. Absent fields are empty in the input of the tag.
+//
+// A MinIO part record takes the place of the wrapped data key. It has 55 bytes:
+//
+//	┌────────────────┬───────────┬─────────────┬────────────┬────────────────────┬──────────┐
+//	│ version u8 = 2 │ cipher u8 │ part key u8 │ nonce (12) │ plaintext size u64 │ tag (32) │
+//	└────────────────┴───────────┴─────────────┴────────────┴────────────────────┴──────────┘
+//
+//	nonce      = the nonce of the headers, with the top bit of its first byte cleared
+//	stream key = the object key if part key is 0, or
+//	             HMAC-SHA256(object key, part number (4 bytes, little-endian)) if it is 1
+//	tag        = HMAC-SHA256(binding key,
+//	               LP("holdfast/sse-c-minio-part/v1") LP(bucket ID) LP(key) LP(MinIO IV)
+//	               LP(part number, 4 bytes) LP(stream ID) LP(the first 23 bytes of the record))
+//
+// The tag is needed because DARE authenticates neither an empty stream nor the start of a stream.
+// An object key from an envelope of version 4 or 5 opens only these records, and no other key opens
+// them. The customer key authenticates this distinction, so even the binding key cannot attach a
+// MinIO part record to a native object.
+//
 // # Random numbers
 //
 // Readers use salts, nonces and keys exactly as stored. The writer does not use random bytes
