@@ -58,7 +58,7 @@ var plantedBugs = []plantedBug{
 	{"reads use a lease instead of a quorum", "meta/replica/replica.go", "raft.ReadOnlySafe", "raft.ReadOnlyLeaseBased", "./meta/replica", "TestLinearizableUnderRandomFaults|TestReadsFailWithoutQuorum"},
 	{"vote is lost in a power cut", "meta/replica/loop.go", "Vote: rd.HardState.GetVote()", "Vote: 0", "./meta/replica", "TestVoteSurvivesPowerLoss"},
 	{"nonce is reused for every chunk", "seal/stream.go", "binary.BigEndian.PutUint64(c.nonce[3:11], uint64(n))", "binary.BigEndian.PutUint64(c.nonce[3:11], 0*uint64(n))", "./seal", "TestOpenRejectsChunkTampering|TestStreamVectors"},
-	{"chunks are decrypted without associated data", "seal/stream.go", "c.gcm.Open(p[:0], c.nonce[:], p, c.aad[:])", "c.gcm.Open(p[:0], c.nonce[:], p, nil)", "./seal", "TestOpenRejectsWrongKeyOrStreamID|TestStreamVectors"},
+	{"chunks are decrypted without associated data", "seal/stream.go", "c.aead.Open(dst, c.nonce[:], chunk, c.aad[:])", "c.aead.Open(dst, c.nonce[:], chunk, nil)", "./seal", "TestOpenRejectsWrongKeyOrStreamID|TestStreamVectors"},
 	{"two If-None-Match writes to one key both succeed", "meta/fsm/condition.go", `c.IfNoneMatch == "*" ||`, "false ||", "./meta/fsm", "TestScripts|Condition|Rapid|Model"},
 	{"governance bypass lifts a compliance retention", "meta/fsm/objectlock.go", "(m.Retention.Mode != metapb.Retention_GOVERNANCE || !bypassGovernance)", "!bypassGovernance", "./meta/fsm", "TestScripts|Lock|Rapid|Model"},
 	{"events rejected by the target are acknowledged", "cluster/outbox/worker.go", "if delivered < len(direct) {", "if false {", harnessPkg, "events --rounds 4"},
