@@ -15,8 +15,7 @@ import (
 // Parameters of DARE 2.0, the stream format of MinIO.
 const (
 	dareVersion    = 0x20
-	dareAES        = 0
-	dareChaCha     = 1
+	dareChaCha     = 1 // the other cipher, 0, is AES-256-GCM
 	dareHeaderSize = 4 + nonceSize
 	dareFinal      = 0x80 // set in the first byte of the nonce in the last package
 
