@@ -47,6 +47,8 @@ func (f *serverFlags) reportTakeover(cmd *cobra.Command, loadErr error) error {
 	fmt.Fprintf(r.out, "Dry run of the takeover of %s. Nothing is modified.\n", display.Plural(len(v.Dirs), "local drive"))
 	var plan *importer.VolumePlan
 	switch {
+	case errors.Is(loadErr, miniodisk.ErrMasterKey):
+		r.unchecked = append(r.unchecked, "The objects, users and stored settings, which need the master key.")
 	case err == nil:
 		progress := display.NewThrottledProgress(display.NewScreen(cmd.ErrOrStderr()), false)
 		plan, err = importer.PlanVolume(ctx, volume, func(versions int64) {
@@ -88,7 +90,7 @@ func (r *takeoverReport) printContents(plan *importer.VolumePlan) {
 		b := &plan.Buckets[i]
 		table.AddRow(b.Name, display.Count(b.Keys), display.Count(b.Versions), display.Bytes(b.Bytes))
 		for _, text := range slices.Concat(b.Settings, b.Notes) {
-			if !slices.Contains(b.Blockers, text) {
+			if !slices.ContainsFunc(b.Blockers, func(blocker string) bool { return strings.HasSuffix(blocker, text) }) {
 				r.notes = append(r.notes, "bucket "+b.Name+": "+text)
 			}
 		}

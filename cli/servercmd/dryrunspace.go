@@ -15,6 +15,7 @@ import (
 	"holdfast/exchange/miniodisk"
 	"holdfast/internal/vfs"
 	"holdfast/node/drive"
+	"holdfast/server"
 )
 
 // versionMetadataBytes estimates the space for the metadata of one version on one drive.
@@ -62,6 +63,9 @@ func (f *serverFlags) reportSpace(ctx context.Context, r *takeoverReport, volume
 	if after.M < before.M {
 		r.notes = append(r.notes, fmt.Sprintf("converted data has less parity than in MinIO; to keep the parity, set HOLDFAST_SCHEME=%s before the first start", before))
 	}
+	if f.minio.IsCluster && f.scheme == "" {
+		r.notes = append(r.notes, `a cluster chooses its scheme before it can read MinIO's stored settings; if "mc admin config get ALIAS storage_class" shows a standard class, set MINIO_STORAGE_CLASS_STANDARD to it on all nodes`)
+	}
 	if after.Shards() > drives && !f.minio.IsCluster {
 		r.blockers = append(r.blockers, fmt.Sprintf("the scheme %s needs more than %s", after, display.Plural(drives, "drive")))
 	}
@@ -102,7 +106,7 @@ func (r *takeoverReport) checkFit(u *fileSystemUsage, needed int64) string {
 	switch reserve := drive.DefaultReserve(u.Total); {
 	case u.Free < reserve:
 		r.blockers = append(r.blockers, fmt.Sprintf("%s: Holdfast needs more than %s of free space to store anything", u.name(), display.Bytes(reserve)))
-	case needed < u.Free-max(u.Total/4, 2*reserve):
+	case needed < u.Free-server.ConversionMargin(u.Total, reserve):
 		return "fits before the purge"
 	case needed < u.Free+u.minio-2*reserve:
 		r.notes = append(r.notes, u.name()+`: some data stays in MinIO's files, where Holdfast cannot repair it, until you run "holdfast admin import purge minio"`)

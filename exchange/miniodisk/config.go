@@ -59,7 +59,11 @@ func ParseConfig(stored []byte, master *MasterKey) (sections []ConfigSection, er
 
 // CheckConfig returns ErrUnsupported if MinIO has remote tiers or site replication.
 func (v *Volume) CheckConfig(ctx context.Context) error {
-	return errors.Join(v.checkTiers(ctx), v.checkSites(ctx))
+	tiers, sites := v.checkTiers(ctx), v.checkSites(ctx)
+	if tiers != nil && sites != nil {
+		return fmt.Errorf("%w; %w", tiers, sites) // status shows the reason on one line
+	}
+	return errors.Join(tiers, sites)
 }
 
 func (v *Volume) checkTiers(ctx context.Context) error {

@@ -109,6 +109,14 @@ func TestUnknownIdentitiesAreRejected(t *testing.T) {
 	}
 }
 
+func TestDirectoryMappingKeepsItsDN(t *testing.T) {
+	const dn = "cn=a/b.json,dc=test"
+	e := newIdentityExport()
+	if err := e.add("policydb/sts-users/"+dn+".json", []byte(`{"version":1,"policy":"a,b"}`)); err != nil || e["stsuser_mappings.json"][dn] == nil {
+		t.Errorf("got %v, %v", e["stsuser_mappings.json"], err)
+	}
+}
+
 func TestBucketSettingsOfMinIO(t *testing.T) {
 	for _, release := range []string{"2023", "2025"} {
 		v, _ := openSettingsSample(t, release)
