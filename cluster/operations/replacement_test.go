@@ -36,6 +36,9 @@ func TestReplacementsBeyondToleranceNeedConfirmation(t *testing.T) {
 			for i, state := range drives {
 				d := cluster.DriveView{ID: id.Drive{byte(n + 1), byte(i)}, Node: node.ID, Alive: state == 'o', Removed: state == 'r'}
 				d.Status.Path, d.State = fmt.Sprint("/", i), map[rune]metapb.Drive_State{'l': metapb.Drive_GONE, 't': metapb.Drive_RETIRED}[state]
+				if c.newNodeID { // an empty node cannot know that its drives were taken over from MinIO
+					d.Status.Path += "/.holdfast"
+				}
 				if v.Drives = append(v.Drives, d); state == 'a' {
 					abandoned = append(abandoned, d.ID)
 				}

@@ -30,6 +30,17 @@ func TestFormatIgnoresEntriesOfEmptyShare(t *testing.T) {
 	}
 }
 
+func TestFormatRejectsParentOfTakenOverDrive(t *testing.T) {
+	dir := vfstest.MemoryDir(t)
+	if err := vfs.ReplaceFile(vfs.OS{}, filepath.Join(dir, NodeDirName), identityName, nil); err != nil {
+		t.Fatal(err)
+	}
+	d := &Drive{cfg: Config{FS: vfs.OS{}, Path: dir, Cluster: id.Cluster{1}}}
+	if _, err := d.format(); err == nil {
+		t.Error("the directory was formatted")
+	}
+}
+
 func TestFileSystemWithoutSizeIsNotFull(t *testing.T) {
 	fsys := vfs.NewFaulty(vfs.OS{}, nil)
 	fsys.SetFaults(func(vfs.Call) vfs.Fault { return vfs.Fault{Space: &vfs.Space{}} })
