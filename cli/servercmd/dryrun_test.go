@@ -35,7 +35,7 @@ func TestDryRunReportsWithoutWriting(t *testing.T) {
 
 func TestDryRunComparesSpace(t *testing.T) {
 	const gib = 1 << 30
-	for needed, want := range map[int64]string{10: "fits before the purge", 20: "fits only with the purge", 99: "does not fit"} {
+	for needed, want := range map[int64]string{10: "fits before the purge", 20: "fits only with the purge", 60: "fits only with the purge", 99: "does not fit"} {
 		u := fileSystemUsage{Space: vfs.Space{Total: 100 * gib, Free: 40 * gib}, dirs: []string{"a"}, minio: 60 * gib}
 		if got := new(takeoverReport).checkFit(&u, needed*gib); got != want {
 			t.Errorf("%d GiB: got %q, want %q", needed, got, want)
