@@ -32,16 +32,16 @@ check check-long: export GOFLAGS := $(shell go env GOFLAGS) -vet=off -ldflags=-w
 # build.
 VERSION ?=
 
-.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long backup receivers bytes cluster cluster-all links sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
+.PHONY: build check check-long test integration limits race race-all rabbitmq vault firefox fuzz clients-all cluster-long compose-upgrade old-drives s3-tests fmt vet lint vulns console helm kubernetes clients faults media media-long backup receivers bytes cluster cluster-all links sites sites-upgrade sites-sse-c rescue compose minio-image minio-diff takeover takeover-long takeover-benchmark benchmark rolling generate power refill ssd grow walk worst plants sim seeds histories faults-short faults-long dist dist-check dist-reproduce
 
 build:
 	go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o holdfast ./cmd/holdfast
 
 # No part of check may fail because the machine is slow. check-long enforces limits on latency,
 # memory and wake-ups, so it needs an idle machine. To run some parts only: make check PARTS="lint race"
-check: PARTS := fmt lint vulns console test integration race clients minio-diff faults media receivers bytes walk worst cluster sites rescue rolling
+check: PARTS := fmt lint vulns console test integration race clients minio-diff takeover faults media receivers bytes walk worst cluster sites rescue rolling
 check-long: PARTS := limits race-all rabbitmq vault firefox clients-all faults media-long backup sites sites-upgrade sites-sse-c rolling old-drives \
-	cluster-all cluster-long links power refill ssd grow seeds histories fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image
+	cluster-all cluster-long links power refill ssd grow seeds histories fuzz plants helm dist-check dist-reproduce compose compose-upgrade minio-image takeover-long
 check-long: export TEST_LIMITS := 1
 
 # Property tests use a fixed seed in check, and a random seed in a plain `go test`.
@@ -50,7 +50,7 @@ check: export RAPID_SEED := 1
 # These parts spend much of their time waiting, so check runs JOBS of them concurrently, longest
 # first, after the others. Each prints its output when it ends.
 JOBS := 4
-check: CONCURRENT := clients minio-diff rolling faults worst sites cluster walk bytes media receivers rescue
+check: CONCURRENT := clients minio-diff takeover rolling faults worst sites cluster walk bytes media receivers rescue
 
 check check-long:
 	@$(call run-parts,$(filter-out $(CONCURRENT),$(PARTS)),-j1)
@@ -303,6 +303,20 @@ minio-image:
 minio-diff:
 	scripts/able conda scripts/conda minio scripts/minio/diff.py
 	scripts/able conda scripts/conda minio scripts/minio/policies.py
+
+# Takes over drives that a real MinIO has just written. takeover-long uses new seeds, all layouts and
+# all pinned releases.
+takeover:
+	scripts/able conda scripts/conda minio scripts/minio/takeover.py --seed 1 --operations 90 single stale
+
+takeover-long:
+	for release in minio minio-2024-12 minio-2024-02 minio-2023-08; do \
+		scripts/able conda scripts/conda $$release scripts/minio/takeover.py || exit; \
+	done
+
+# Measures takeovers of 20,000 and 200,000 versions. It needs an idle machine.
+takeover-benchmark:
+	scripts/conda minio scripts/minio/takeoverbench.py
 
 # Measures Holdfast and MinIO, and regenerates the figures in the README, the performance page and the
 # chart. It needs root and an idle machine. ONLY=wide,disks repeats these setups and keeps the other

@@ -5,6 +5,7 @@ import http.client
 import os
 import pathlib
 import shutil
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -14,7 +15,7 @@ from typing import NamedTuple
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "clients"))
 
 import signing
-from server import ROOT as ROOT, build as build, reserve_port
+from server import ROOT as ROOT, build as build, reserve_port as reserve_port
 
 USER, PASSWORD = "root-user", "root-password"
 TIMEOUT = 300  # seconds, for a start, a request or a command
@@ -65,24 +66,28 @@ class Server:
         return True
 
     def send(self, request: signing.Request) -> Response:
-        """Sends a request on a persistent connection, and reconnects if the server has closed it."""
-        reused = self.connection.sock is not None
-        try:
-            self.connection.request(request.method, request.target(), request.body, request.headers)
-            response = self.connection.getresponse()
-            body = response.read().decode(errors="replace")
-        except OSError as error:
-            self.connection.close()
-            if reused and isinstance(error, ConnectionError):
-                return self.send(request)
-            raise
-        return Response(response.status, "".join(f"{name.lower()}: {value}\n" for name, value in response.getheaders()), body)
+        response, body = exchange(self.connection, request)
+        return Response(response.status, "".join(f"{name.lower()}: {value}\n" for name, value in response.getheaders()), body.decode(errors="replace"))
 
 
-def find_minio() -> str:
+def exchange(connection: http.client.HTTPConnection, request: signing.Request) -> tuple[http.client.HTTPResponse, bytes]:
+    """Sends a request on a persistent connection, and reconnects if the server has closed it."""
+    reused = connection.sock is not None
+    try:
+        connection.request(request.method, request.target(), request.body, request.headers)
+        response = connection.getresponse()
+        return response, response.read()
+    except (OSError, http.client.HTTPException) as error:
+        connection.close()
+        if reused and isinstance(error, (ConnectionError, ssl.SSLEOFError)):
+            return exchange(connection, request)
+        raise
+
+
+def find_minio(needs_mc: bool = True) -> str:
     """Returns the path of the real MinIO, and prints its version."""
     path = shutil.which("minio")
-    if not (path and shutil.which("mc")):
+    if not path or needs_mc and not shutil.which("mc"):
         sys.exit("minio and mc must be on PATH. conda-forge has both: micromamba create -p DIR -c conda-forge minio-server minio-client")
     version = subprocess.run([path, "--version"], capture_output=True, text=True, timeout=TIMEOUT).stdout.partition("\n")[0]
     if not version.startswith("minio version"):
