@@ -26,6 +26,7 @@ type driveOrigin struct {
 	adoption *Adoption
 	remote   RemoteObject
 	body     []byte
+	full     bool // there is no space for a conversion
 	// onFetch and onRead, if set, run before a fetch and in the middle of a read.
 	onFetch, onRead func() error
 }
@@ -61,6 +62,8 @@ func (o *driveOrigin) Fetch(ctx context.Context, _ *RemoteVersion, key *seal.Cus
 		return nil, o.onFetch()
 	case key != nil && !key.Equal(o.adoption.Customer):
 		return nil, seal.ErrWrongKey()
+	case requireLocal && o.full:
+		return nil, kind.New(kind.Full, "no space")
 	case requireLocal:
 		return nil, o.s.FillData(ctx, o.adoption)
 	}
@@ -168,6 +171,13 @@ func TestStubSelfCopyKeepsETag(t *testing.T) {
 	})
 }
 
+func TestStubSelfCopyWithoutSpaceToConvert(t *testing.T) {
+	s := newStore(t)
+	newDriveOrigin(s, encryptionSpec{}).full = true
+	_, err := s.Copy(t.Context(), CopyRequest{Source: CopySource{Bucket: "b", Key: "k"}, Bucket: "b", Key: "k", Replace: true})
+	must(t, err)
+}
+
 func TestStubKeyIsTestedAndRotated(t *testing.T) {
 	s, oldKey, newKey := newStore(t), newCustomerKey(t, 1), newCustomerKey(t, 2)
 	o := newDriveOrigin(s, encryptionSpec{customer: oldKey})
@@ -183,6 +193,9 @@ func TestStubKeyIsTestedAndRotated(t *testing.T) {
 		t.Errorf("%+v", u)
 	}
 	wantKind(t, s.rewrap(RewrapRequest{Key: "k", OldKey: newCustomerKey(t, 3), NewKey: newKey}), kind.SSECWrongKey)
+	o.full = true
+	wantKind(t, s.rewrap(RewrapRequest{Key: "k", OldKey: oldKey, NewKey: newKey}), kind.InvalidRequest)
+	o.full = false
 	o.wantConverted(false)
 	must(t, s.rewrap(RewrapRequest{Key: "k", OldKey: oldKey, NewKey: newKey}))
 	if got, _, err := s.get(GetRequest{Key: "k", Customer: newKey}); err != nil || !bytes.Equal(got, o.body) {

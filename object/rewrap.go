@@ -55,6 +55,9 @@ func (e *Engine) tryRewrap(ctx context.Context, r *RewrapRequest) (Info, error) 
 		if err = checkCustomerKeyUse(m.Origin, r.OldKey); err == nil {
 			m, err = e.convertOnDemand(ctx, t, m, r.OldKey, &metapb.GetVersion{WithoutParts: true})
 		}
+		if kind.Is(err, kind.Full) { // clients would retry, and receive only a generic message
+			err = kind.New(kind.InvalidRequest, "The version must be converted from MinIO's format first, and there is not enough free space. See: holdfast admin import status")
+		}
 	}
 	if err == nil {
 		err = r.checkApplicable(m)
