@@ -32,6 +32,8 @@ const (
 const (
 	// peerDrivesTimeout limits a query for the drives of a node that appears to be alive.
 	peerDrivesTimeout = 2 * time.Second
+	// returningPeerTimeout applies to a node that appears to be down, but may have just started.
+	returningPeerTimeout = 250 * time.Millisecond
 	// maxMissingDrivesWait is how long the scan waits for nodes that it could do without.
 	maxMissingDrivesWait = 20 * time.Second
 	// maxBackupWait limits the wait for a metadata backup.
@@ -113,17 +115,23 @@ func (s *server) takeoverConfig() importer.Takeover {
 	}
 }
 
-// liveStoragePeers returns the other nodes that have drives and appear to be alive.
-func (s *server) liveStoragePeers() []cluster.NodeView {
+// storagePeers returns the other nodes that have drives. It includes unreachable nodes only if
+// requested, and only until they are marked as lost.
+func (s *server) storagePeers(unreachable bool) []cluster.NodeView {
 	return slices.DeleteFunc(slices.Clone(s.directory.View().Nodes), func(n cluster.NodeView) bool {
-		return s.network == nil || n.Local || !n.Storage || !n.Alive
+		return s.network == nil || n.Local || !n.Storage || !n.Alive && (!unreachable || n.State == metapb.Node_GONE)
 	})
 }
 
 // openMinIOVolume opens the drives of all nodes that respond.
 func (s *server) openMinIOVolume(ctx context.Context) (*miniodisk.Volume, error) {
 	drives := slices.Clone(s.takeover.drives)
-	for _, r := range rpc.CallAll(ctx, s.liveStoragePeers(), peerDrivesTimeout, func(ctx context.Context, n cluster.NodeView) ([]miniodisk.Drive, error) {
+	for _, r := range rpc.CallAll(ctx, s.storagePeers(true), peerDrivesTimeout, func(ctx context.Context, n cluster.NodeView) ([]miniodisk.Drive, error) {
+		if !n.Alive {
+			var cancel context.CancelFunc
+			ctx, cancel = context.WithTimeout(ctx, returningPeerTimeout)
+			defer cancel()
+		}
 		return remote.List(ctx, s.network.pool, n.PeerAddress)
 	}) {
 		drives = append(drives, r.Value...)

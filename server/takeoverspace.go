@@ -92,7 +92,7 @@ func conversionLimit(v *cluster.View, fresh map[id.Drive]node.Status) int64 {
 // measureDrives returns the current status of the drives of all nodes that respond.
 func (s *server) measureDrives() map[id.Drive]node.Status {
 	all := map[id.Drive]node.Status{}
-	for _, r := range rpc.CallAll(context.Background(), s.liveStoragePeers(), peerDrivesTimeout, func(ctx context.Context, n cluster.NodeView) (nodeclient.Report, error) {
+	for _, r := range rpc.CallAll(context.Background(), s.storagePeers(false), peerDrivesTimeout, func(ctx context.Context, n cluster.NodeView) (nodeclient.Report, error) {
 		return nodeclient.FetchReport(ctx, s.dialPeer(n.PeerAddress), nil)
 	}) {
 		for _, st := range r.Value.Drives {
