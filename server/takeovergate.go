@@ -102,5 +102,5 @@ func (s *server) isTakeoverFinished(ctx context.Context) bool {
 		return false
 	}
 	summary, err := importer.ReadTakeover(ctx, s.core.meta)
-	return err == nil && (summary == nil || !summary.FilesRemain)
+	return err == nil && (summary == nil || summary.Versions == 0)
 }
