@@ -75,11 +75,14 @@ func uninterrupted(call func() error) error {
 	}
 }
 
-// open opens an entry of the directory h. O_NONBLOCK prevents a named pipe from blocking it.
+// open opens an entry of the directory h.
 func (h handle) open(name string, flags int) (handle, error) {
+	if flags&unix.O_DIRECTORY == 0 {
+		flags |= unix.O_NONBLOCK // a named pipe would block
+	}
 	var fd int
 	err := uninterrupted(func() (err error) {
-		fd, err = unix.Openat(int(h), name, flags|unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		fd, err = unix.Openat(int(h), name, flags|unix.O_RDONLY|unix.O_CLOEXEC|unix.O_NOFOLLOW, 0)
 		return err
 	})
 	var stat unix.Stat_t

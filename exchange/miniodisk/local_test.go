@@ -161,7 +161,7 @@ func TestMarksFollowTemporaryDirectory(t *testing.T) {
 }
 
 func BenchmarkWalk(b *testing.B) {
-	for _, keys := range []int{5_000, 50_000} {
+	for _, keys := range []int{2_000, 20_000} {
 		b.Run(fmt.Sprint(keys), func(b *testing.B) {
 			dirs := miniotest.Unpack(b, miniotest.Set).Drives
 			for _, dir := range dirs {
