@@ -5,9 +5,9 @@
 // version. The drive's shard of a version is either inline, at the end of that file, or in the
 // files BUCKET/KEY/DATA-DIRECTORY/part.N. Users and settings are objects of the bucket .minio.sys.
 //
-// A drive that was offline keeps old records, so the drives of a set vote. A record is debris if
-// at most half of the drives have it, and it could not reach its quorum even with the votes of all
-// unreadable drives.
+// A drive that was offline keeps old records, so the drives of a set vote. A record without a
+// quorum is debris if the healthy drives prove that it was deleted or never acknowledged.
+// Otherwise, its key has an error.
 //
 // # Invariants
 //

@@ -256,8 +256,8 @@ func countPools(content []byte) (int, error) {
 	return 0, fmt.Errorf("%w: pool.bin has no list of pools", ErrCorrupt)
 }
 
-// Buckets returns the sorted names of the buckets. It includes a bucket whose quorum depends on
-// missing drives.
+// Buckets returns the sorted names of the buckets. It includes a bucket that most drives of a set
+// would have if the missing drives had it.
 func (v *Volume) Buckets(ctx context.Context) ([]string, error) {
 	if err := v.CheckComplete(ctx); err != nil {
 		return nil, err
@@ -270,7 +270,7 @@ func (v *Volume) Buckets(ctx context.Context) ([]string, error) {
 				continue
 			}
 			for _, name := range m.info.Buckets {
-				if votes[name]++; votes[name]+s.incomplete() >= s.half() {
+				if votes[name]++; votes[name] >= s.half() || s.canHide(votes[name]+s.incomplete()) {
 					buckets[name] = true
 				}
 			}

@@ -159,10 +159,10 @@ func TestVoteOnKey(t *testing.T) {
 	}
 	want := newest(t, openDirs(t, dirs...), "plain", "headers")
 	for outcome, cases := range map[error]string{
-		nil:            "tAAA AAAt tAA? rrAA oAAA oAA? nAAA ooAA xxAA --AA ??AA hhAA jAAA",
-		fs.ErrNotExist: "A--- x--- oA--",
-		ErrUnavailable: "A--? tA?? nAA? Axx?",
-		ErrCorrupt:     "ttAA Axxx xxxx Ax-- xx-- Ah-- 444-",
+		nil:            "tAAA AAAt tAA? rrAA oAAA oAA? nAAA nAA? ooAA xxAA --AA ??AA hhAA jAAA",
+		fs.ErrNotExist: "A--- x--- oA-- A--? Ah--",
+		ErrUnavailable: "A-?? tA?? nA?? Axx?",
+		ErrCorrupt:     "ttAA Axxx xxxx Ax-- xx-- Ahh- 444-",
 		ErrUnsupported: "jjjj jj--",
 	} {
 		for states := range strings.FieldsSeq(cases) {
@@ -200,7 +200,7 @@ func TestBucketsNeedHalfOfASet(t *testing.T) {
 	for _, path := range []string{dirs[0] + "/stale", dirs[0] + "/new", dirs[1] + "/new", dirs[0] + "/.holdfast", dirs[1] + "/.holdfast"} {
 		noError(t, os.Mkdir(path, 0o755))
 	}
-	got, err := openDirs(t, dirs...).Buckets(t.Context())
+	got, err := openDirs(t, dirs[:3]...).Buckets(t.Context())
 	if want := "[damaged empty history locked managed new plain vault]"; err != nil || fmt.Sprint(got) != want {
 		t.Errorf("got %v and %v, want %s", got, err, want)
 	}

@@ -117,6 +117,9 @@ func (c *candidate) decide(s *erasureSet, unknown []int, cause error) {
 	case present+open < quorum && s.canHide(present): // a deletion would have left fewer records
 		c.err = fmt.Errorf("%w: version %s is on %d drives, and needs %d", ErrCorrupt, c.versionID(), present, quorum)
 	case present+open < quorum:
+	case present < quorum && !s.canHide(present+open) && len(unknown) == s.incomplete():
+		// Half of the drives are healthy and lack the record, so it was deleted or never
+		// acknowledged. Waiting for a lost drive would block a volume that MinIO can serve.
 	case present < quorum:
 		c.err = fmt.Errorf("version %s is on %d readable drives, and needs %d: %w", c.versionID(), present, quorum, cause)
 	case lead > open || lead > 0 && most >= quorum:

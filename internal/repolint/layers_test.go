@@ -26,7 +26,7 @@ func layers() [][]string {
 		{"api/accesslog", "api/auditing", "api/intake", "api/permissions"},
 		{"exchange/importer", "exchange/restore", "exchange/bootstrap", "exchange/targets", "rescue"},
 		{"exchange/replicator"},
-		{"exchange/client"},
+		{"exchange/client", "exchange/miniodisk"},
 		{"identity/access"},
 		{"identity/miniopolicy"},
 		{"identity/sigv4", "identity/policy", "identity/oidc", "identity/ldap"},
