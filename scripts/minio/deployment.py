@@ -31,6 +31,10 @@ class Failure(Exception):
     """A server behaved incorrectly."""
 
 
+class Exited(Failure):
+    """A server has exited."""
+
+
 class Reply(NamedTuple):
     status: int
     headers: dict[str, str]  # with the names in lower case
@@ -128,7 +132,7 @@ class Deployment:
                     return result
             for node, process in enumerate(self.processes):
                 if process.poll() is not None:
-                    raise Failure(f"node {node} exited while waiting until {description}:\n{self.log(node)[-2000:]}")
+                    raise Exited(f"node {node} exited while waiting until {description}:\n{self.log(node)[-2000:]}")
             if time.monotonic() > deadline:
                 raise Failure(f"timed out waiting until {description}:\n{self.log()[-2000:]}")
             time.sleep(interval)

@@ -24,7 +24,7 @@ from collections.abc import Callable, Iterator
 import facts
 import servers
 from client import ANONYMOUS, Rejected
-from deployment import CONNECTION_ERRORS, POLL_INTERVAL, Deployment, Failure, enter_namespaces, run
+from deployment import CONNECTION_ERRORS, POLL_INTERVAL, Deployment, Exited, Failure, enter_namespaces, run
 from history import BULK, LOCKED, MASTER_KEY, MIB, ORIGIN, SUSPENDED, UNREAD, History, digest, read
 from probes import ADMIN
 
@@ -105,11 +105,26 @@ class Takeover:
             usage = shutil.disk_usage(drive)
             run("fallocate", "--length", int(usage.free - (1 - FULL_FRACTION) * usage.total), drive / ".filler")
 
+    def start_minio(self, volumes: list[str] | None = None) -> None:
+        """Also waits until each node writes to all drives. MinIO is ready before it has connected to them."""
+        server = self.server
+
+        def is_connected(node: int) -> bool:
+            key = f"connected/{time.monotonic_ns()}"
+            server.call("PUT", "/connected")
+            server.call("PUT", f"/{key}", node=node)
+            return all((drive / key / "xl.meta").exists() for drive in server.drives)
+
+        server.start(self.options.minio, volumes)
+        if self.layout.distributed:
+            server.wait_for("MinIO's nodes are connected", lambda: all(map(is_connected, range(len(server.hosts)))), interval=1)
+            self.history.require("DELETE", "/connected", {"x-minio-force-delete": "true"})
+
     def write_history(self, bulk: int) -> None:
         server, history, layout, steps = self.server, self.history, self.layout, self.options.operations
         if layout.full:
             self.create_small_drives()
-        server.start(self.options.minio, None if layout.distributed else server.volumes[:1])
+        self.start_minio(None if layout.distributed else server.volumes[:1])
         history.create_buckets()
         history.create_users()
         history.change_settings()
@@ -120,7 +135,7 @@ class Takeover:
         self.stale, missing = self.random.sample(server.drives, 2) if layout.stale else (None, None)
         if layout.stale:
             shutil.copytree(self.stale, server.home / "stale")
-        server.start(self.options.minio)  # adds the other pools, and applies the stored configuration
+        self.start_minio()  # adds the other pools, and applies the stored configuration
         for drive in server.drives:  # MinIO does not create the existing buckets in a new pool in time
             for bucket in *history.buckets, "dropped":
                 (drive / bucket).mkdir(exist_ok=True)
@@ -273,7 +288,7 @@ class Takeover:
         """Starts MinIO, which must serve its old content, and then returns to Holdfast."""
         server, history = self.server, self.history
         server.stop()
-        server.start(self.options.minio)
+        self.start_minio()
         current, history.versions, history.admin.is_holdfast = history.versions, self.minio_versions, False
         self.report(f"back on MinIO: {facts.compare(history, self.original, facts.record(history, True), True)} facts are equal")
         history.versions, history.admin.is_holdfast = current, True
@@ -328,18 +343,16 @@ class Takeover:
             got = {file: value for file, value in got.items() if owner(*file) not in stale}
         if want != got:
             raise Failure(f"the purge left {sorted(got.keys() - want.keys())[:8]}, and changed or deleted {sorted(want.items() - got.items())[:8]}")
-        self.report(f"the purge kept only the {len(got)} files of {kept}, and {len(stale)} stale keys")
+        self.report(f"the purge kept only the {len(got)} files of {len(kept)} reported keys, and {len(stale)} stale keys")
 
     def check_minio_rejects(self) -> None:
         server = self.server
         server.stop()
         formats = {path: path.read_bytes() for drive in server.drives for path in drive.glob(".minio.sys/format.json")}
         server.launch(self.options.minio)
-        # Depending on the layout, MinIO exits or keeps waiting for usable drives.
-        server.wait_for("MinIO rejects the drives", lambda: any(process.poll() is not None for process in server.processes) or "Waiting for" in server.log() or server.is_ready())
-        with contextlib.suppress(*CONNECTION_ERRORS):
-            if server.is_ready():
-                raise Failure("MinIO started on the purged drives")
+        with contextlib.suppress(Exited):
+            server.wait_for("MinIO exits", server.is_ready)
+            raise Failure("MinIO started on the purged drives")
         server.kill()
         if any(path.read_bytes() != content for path, content in formats.items()):
             raise Failure("MinIO reformatted the purged drives")
@@ -391,7 +404,7 @@ class Takeover:
     def check(self, bulk: int) -> None:
         self.write_history(bulk)
         if self.options.control:
-            self.server.start(self.options.minio)
+            self.start_minio()
             with self.polling():
                 self.compare("after a restart of MinIO", with_unread=True)
         elif self.layout.mounted:
