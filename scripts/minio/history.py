@@ -78,13 +78,14 @@ def policy(actions: list[str], buckets: list[str], **more: object) -> str:
 
 
 class History:
-    def __init__(self, server: Deployment, seed: int) -> None:
+    def __init__(self, server: Deployment, seed: int, reduced_redundancy: bool = True) -> None:
         self.server, self.random, self.admin = server, random.Random(seed), Client(server, False)
         self.has_master_key = "MINIO_KMS_SECRET_KEY" in server.env
         self.buckets = [PLAIN, VERSIONED, SUSPENDED, LOCKED, *[MANAGED] * self.has_master_key]
         self.versions: dict[Name, Content | None] = {}  # None for delete markers and deleted versions
         self.changed: set[Name] = set()
         self.unreadable: set[Name] = set()  # the versions that MinIO itself does not return correctly
+        self.storage_class = {"x-amz-storage-class": "REDUCED_REDUNDANCY"} if reduced_redundancy else {}
         self.callers = [ANONYMOUS]
         self.operations: collections.Counter[str] = collections.Counter()
 
@@ -111,6 +112,8 @@ class History:
 
     def put(self, name: Name, size: int, customer: str = "", headers: dict[str, str] | None = None, checksum: str = "") -> Name:
         body, headers = self.body(name.key, size), {**(headers or {}), **customer_headers(customer)}
+        if not body:  # the signer adds it to all other uploads
+            headers["content-md5"] = encode(hashlib.md5().digest())
         if checksum:
             headers[f"x-amz-checksum-{checksum}"] = encode(CHECKSUMS[checksum](body))
         return self.track(name, self.require("PUT", name.target(), headers, body), Content(digest(body), customer, checksum))
@@ -146,7 +149,7 @@ class History:
             self.put(name, 0)
             return
         customer, checksum = pick(("", "", "", "", *CUSTOMER_KEYS)), pick(("", "", "", *CHECKSUMS))
-        headers |= pick(({}, {}, {"x-amz-tagging": "a=1&b=x%20y"}, {"x-amz-storage-class": "REDUCED_REDUNDANCY"}))
+        headers |= pick(({}, {}, {"x-amz-tagging": "a=1&b=x%20y"}, self.storage_class))
         if self.has_master_key and not customer:
             kms = {"x-amz-server-side-encryption": "aws:kms", "x-amz-server-side-encryption-aws-kms-key-id": "test-key",
                    "x-amz-server-side-encryption-context": encode(b'{"team":"a&b"}')}

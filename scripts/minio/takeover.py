@@ -29,7 +29,7 @@ from history import BULK, LOCKED, MASTER_KEY, MIB, ORIGIN, SUSPENDED, UNREAD, Hi
 from probes import ADMIN
 
 BULK_COUNTS = (200, 800, 3200)  # if a phase ends before its kill, the test is repeated with more objects
-SMALL_DRIVE, FULL_FRACTION = 2048 * MIB, 0.8
+SMALL_DRIVE, FULL_FRACTION = 3584 * MIB, 0.8  # a purge needs over 512 MiB free for its metadata backup
 MIN_FREE = 64 * MIB  # a drive with less free space counts as filled
 
 
@@ -81,7 +81,7 @@ class Takeover:
         if len(layout.pools) > 1:
             env["MINIO_ERASURE_SET_DRIVE_COUNT"] = "4"
         self.server = Deployment(home, stack, layout.pools, env, layout.distributed)
-        self.history = History(self.server, options.seed)
+        self.history = History(self.server, options.seed, reduced_redundancy=not layout.missing)
         self.random = random.Random(options.seed)
         self.may_keep: set[tuple[str, str]] = set()
 
@@ -137,7 +137,7 @@ class Takeover:
             shutil.copytree(self.stale, server.home / "stale")
         self.start_minio()  # adds the other pools, and applies the stored configuration
         for drive in server.drives:  # MinIO does not create the existing buckets in a new pool in time
-            for bucket in *history.buckets, "dropped":
+            for bucket in *history.buckets, *BULK, UNREAD, "empty", "dropped":
                 (drive / bucket).mkdir(exist_ok=True)
         history.changed.clear()
         history.advance(steps // 3)
