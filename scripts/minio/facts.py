@@ -107,7 +107,8 @@ def compare(history: History, want: Facts, got: Facts, with_unread: bool) -> int
     ignored = history.unreadable | {name._replace(version="") for name in history.unreadable}
     if not with_unread:
         ignored |= {name for name in history.versions if name.bucket == UNREAD}
-    compared = [fact for fact in want | got if fact[0] not in ignored]
+    # Older releases of MinIO store the checksums of multipart objects, but do not return them.
+    compared = [fact for fact in want | got if fact[0] not in ignored and (fact[1] != "checksum" or want.get(fact))]
     if wrong := [fact for fact in compared if want.get(fact) != got.get(fact)]:
         lines = [f"  {fact[0]}, {fact[1]}: want {want.get(fact)!r:.600}, got {got.get(fact)!r:.600}" for fact in wrong[:MAX_REPORTED]]
         raise Failure("\n".join([f"{len(wrong)} of {len(compared)} facts differ ({', '.join(sorted({fact[1] for fact in wrong}))}):", *lines]))

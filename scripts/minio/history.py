@@ -242,7 +242,9 @@ class History:
     def create_users(self) -> None:
         for n in range(3):
             self.admin.put_policy(f"policy-{n}", self.random_policy())
-        users = [self.admin.add_user(f"user-{n}", *self.random.sample(["policy-0", "policy-1", "readonly"], self.random.randrange(3)), group=f"group-{n % 2}") for n in range(6)]
+        # The members of group-1 have no policies of their own. If it is disabled, they would keep these
+        # in MinIO's release of 2023, and lose them in the release of 2025 and in Holdfast.
+        users = [self.admin.add_user(f"user-{n}", *self.random.sample(["policy-0", "policy-1", "readonly"], 0 if n % 2 else 2), group=f"group-{n % 2}") for n in range(6)]
         self.admin.attach("group-0", "policy-2", group=True)
         self.admin.attach("group-1", "readwrite", group=True)
         owner = self.admin.add_user("owner", "readwrite")

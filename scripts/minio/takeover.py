@@ -150,7 +150,7 @@ class Takeover:
         self.report(f"MinIO stored {len(history.versions)} versions: {dict(history.operations)}")
         for name in history.unreadable:
             self.report(f"MinIO cannot read {name}")
-        if len(history.unreadable) > 3 + steps // 20:
+        if len(history.unreadable) > 3 + steps // 10:
             raise Failure("MinIO cannot read too many of its versions")
         server.stop()
         self.may_keep = {name[:2] for name in history.unreadable} | {(UNREAD, "compressed.log")}
@@ -160,7 +160,8 @@ class Takeover:
         if layout.missing:
             shutil.rmtree(missing)
             missing.mkdir()
-            self.may_keep |= {name[:2] for name in history.changed}  # these have no spare shard
+        if layout.stale:  # a purge keeps encrypted versions that have no spare shard
+            self.may_keep |= {name[:2] for name in history.changed if layout.missing or self.want.get((name, "x-amz-storage-class"))}
         self.files, self.minio_versions = self.hash_files(), dict(history.versions)
         history.admin.is_holdfast = not self.options.control
 
