@@ -170,6 +170,9 @@ class History:
         operation = pick(("put",) * 6 + ("rotate", "lock") * 2 + ("multipart", "delete", "delete version", "copy", "self-copy", "tag", "versioning"))
         if {old[:2], new[:2]} & damaged:
             return
+        # Some releases of MinIO delete the keys below a key that is changed.
+        if not self.admin.is_holdfast and any(key.startswith((old.key + "/", new.key + "/")) for key in NESTED):
+            return
         if operation in ("put", "multipart"):
             self.write(new, operation == "multipart")
         elif operation == "versioning":

@@ -153,7 +153,9 @@ class Takeover:
         if len(history.unreadable) > 3 + steps // 10:
             raise Failure("MinIO cannot read too many of its versions")
         server.stop()
-        self.may_keep = {name[:2] for name in history.unreadable} | {(UNREAD, "compressed.log")}
+        # A compressed SSE-C version is converted only if a client reads it while there is free space.
+        self.needs_key = {name for name, content in history.versions.items() if content and content.customer and name.key.endswith(".log")}
+        self.may_keep = {name[:2] for name in history.unreadable} | {name[:2] for name in self.needs_key if layout.full or name.bucket == UNREAD}
         if layout.stale and not self.options.control:  # MinIO can return tags from a stale drive
             shutil.rmtree(self.stale)
             (server.home / "stale").rename(self.stale)
@@ -263,9 +265,7 @@ class Takeover:
         self.report(f"killed during the conversion, with at least {recounted(status)} versions left")
 
     def wait_for_conversion(self) -> None:
-        """Waits for all versions that can be converted without a client's key. Compressed SSE-C versions cannot."""
-        allowed = collections.Counter(name.bucket for name, content in self.minio_versions.items()
-                                      if name in self.history.unreadable or content and content.customer and name.key.endswith(".log"))
+        allowed = collections.Counter(name.bucket for name in self.history.unreadable | self.needs_key)
         self.wait_for_status("the conversion ends", lambda status: all("left" in state and unconverted(state) <= allowed[state["bucket"]] for state in status["moved"]))
 
     def change(self) -> None:
