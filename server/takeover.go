@@ -11,6 +11,7 @@ import (
 
 	"holdfast/cluster"
 	"holdfast/cluster/formation"
+	"holdfast/cluster/metabackup"
 	"holdfast/exchange/importer"
 	"holdfast/exchange/miniodisk"
 	"holdfast/exchange/miniodisk/remote"
@@ -181,5 +182,10 @@ func (s *server) backUpMetadata(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, maxBackupWait)
 	defer cancel()
-	return s.backups.BackUpNow(ctx)
+	err := s.backups.BackUpNow(ctx)
+	if errors.Is(err, metabackup.ErrNoDrive) { // the purge may be the only way to free space
+		s.cfg.Logger.Warn("purging MinIO's files without a new metadata backup", "error", err)
+		return nil
+	}
+	return err
 }

@@ -15,6 +15,7 @@ import (
 	"holdfast/cluster/keyring"
 	"holdfast/erasure"
 	"holdfast/exchange/bootstrap"
+	"holdfast/exchange/miniodisk"
 	"holdfast/internal/secret"
 	"holdfast/internal/sysinfo"
 	"holdfast/node/drive"
@@ -301,7 +302,12 @@ func (t *translation) applyMasterKey() {
 		return
 	}
 	var err error
-	if t.Secret, err = secret.Parse(key); err != nil {
+	if t.Secret, err = secret.Parse(key); err == nil {
+		return
+	}
+	if _, err := miniodisk.ParseMasterKey(t.get(variable)); err == nil && slices.ContainsFunc(t.dirs, miniodisk.IsDrive) {
+		t.warnf("%s is too easy to guess to be the cluster secret, and is used only to read MinIO's files", variable)
+	} else {
 		t.errs.Add(fmt.Errorf("%s must be NAME:KEY, where KEY is the output of \"openssl rand -base64 32\"", variable))
 	}
 }

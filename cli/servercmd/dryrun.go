@@ -97,7 +97,7 @@ func (r *takeoverReport) printContents(plan *importer.VolumePlan) {
 	}
 	fmt.Fprintln(r.out)
 	table.Print(r.out)
-	fmt.Fprintf(r.out, "\nUsers: %d. Groups: %d. Service accounts: %d. Policies: %d.\n", plan.Users, plan.Groups, plan.ServiceAccounts, plan.Policies)
+	fmt.Fprintf(r.out, "\nUsers: %d. Groups: %d. Service accounts: %d. Attached policies: %d.\n", plan.Users, plan.Groups, plan.ServiceAccounts, plan.Policies)
 	fmt.Fprintf(r.out, "Versions with SSE-C: %s. Unsupported: %s. Damaged: %s.\n", display.Count(plan.Customer), display.Count(plan.Unsupported), display.Count(plan.Damaged))
 	fmt.Fprintf(r.out, "Expected downtime: about %s, or longer if the drives' metadata is no longer cached.\n", display.Duration(max(plan.Downtime, time.Second)))
 	if plan.CompressedCustomer > 0 {

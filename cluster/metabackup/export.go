@@ -30,7 +30,8 @@ const (
 )
 
 var (
-	errNoDrive = errors.New("no data drive is online, has no quarantined metadata and has room for the backup plus twice its reserve; free some space or add a drive")
+	// ErrNoDrive indicates that no drive can store a backup.
+	ErrNoDrive = errors.New("no data drive is online, has no quarantined metadata and has room for the backup plus twice its reserve; free some space or add a drive")
 	errStalled = errors.New("reading the metadata has stalled; check the drive of the group's leader")
 )
 
@@ -43,7 +44,7 @@ func (j *Job) backUp(ctx context.Context, inv *inventory, group uint32) error {
 		at = at.Add(time.Duration(attempt) * time.Millisecond) // an abandoned attempt may still be writing
 		drives := inv.chooseDrives(group, excluded)
 		if len(drives) == 0 {
-			err = cmp.Or(err, errNoDrive)
+			err = cmp.Or(err, ErrNoDrive)
 			break
 		}
 		u := &upload{job: j, view: inv.view, drives: drives, progress: &Progress{Group: group, Time: at}}
@@ -61,7 +62,7 @@ func (j *Job) backUp(ctx context.Context, inv *inventory, group uint32) error {
 	case err == nil:
 		delete(j.failures, group)
 	case ctx.Err() == nil && !errors.Is(err, replica.ErrNotLeader) && !errors.Is(err, replica.ErrReadLost):
-		j.failures[group] = Failure{Time: at, Error: err.Error(), previous: j.failures[group].Time}
+		j.failures[group] = Failure{Time: at, Error: err.Error(), NoDrive: errors.Is(err, ErrNoDrive), previous: j.failures[group].Time}
 		return fmt.Errorf("group %d: %w", group, err)
 	}
 	return nil

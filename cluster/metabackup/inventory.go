@@ -66,8 +66,9 @@ type Progress struct {
 
 // Failure describes the last failed backup of a group.
 type Failure struct {
-	Time  time.Time `json:"time"`
-	Error string    `json:"error"`
+	Time    time.Time `json:"time"`
+	Error   string    `json:"error"`
+	NoDrive bool      `json:"no_drive,omitempty"` // the error is ErrNoDrive
 
 	previous time.Time // time of the failure before this one; known only on the node that failed
 }

@@ -215,6 +215,9 @@ func (j *Job) BackUpNow(ctx context.Context) error {
 		for group := range j.cfg.Groups.Groups() + 1 {
 			if g := inv.groupStatus(group); g.Last.Before(r.Time) {
 				if complete = false; g.Failure != nil && !g.Failure.Time.Before(r.Time) {
+					if g.Failure.NoDrive {
+						return ErrNoDrive
+					}
 					return fmt.Errorf("metabackup: back up group %d: %s", group, g.Failure.Error)
 				}
 			}

@@ -40,7 +40,7 @@ func (i *Importer) fetchFromDrives(
 	}
 	if requireLocal {
 		if from.space != nil && !from.space.hasRoom(v.Size) && !i.hasPurged(ctx) {
-			return nil, kind.New(kind.Full, "The drives are too full to convert this version from MinIO's format. Run \"holdfast admin import purge %s\" first.", from.name)
+			return nil, kind.New(kind.Full, "The drives are too full to convert this version from MinIO's format. Run \"holdfast admin import purge minio\" first.")
 		}
 		if err = i.fetchData(ctx, from, v, customerKey); errors.Is(err, errCustomerKeyRequired) {
 			err = kind.New(kind.SSECRequired, "this version from MinIO cannot be converted without its SSE-C key; read it with its key first")

@@ -203,7 +203,7 @@ func (i *Importer) Stop(ctx context.Context, source string) (*Job, error) {
 			j.Takeover.Purge.Ended, j.Takeover.Purge.Canceled, j.Takeover.Waiting = time.Now().UTC(), true, ""
 			return nil
 		case j.Takeover != nil:
-			return invalidArgument("A takeover cannot be paused or abandoned. To slow it down, run \"holdfast admin import start %s --rate RATE\".", j.Source)
+			return invalidArgument("A takeover cannot be paused or abandoned. To slow it down, run \"holdfast admin import start minio --rate RATE\".")
 		case j.isPastFinalPass():
 			return invalidArgument("The import has ended: clients already write to the buckets in this cluster.")
 		}

@@ -107,7 +107,7 @@ type VolumePlan struct {
 	Damaged                      int64     // versions that are listed, but that MinIO cannot read either
 	Failures                     []Failure // a sample of both kinds; the keys start with their bucket
 
-	Users, Groups, ServiceAccounts, Policies int
+	Users, Groups, ServiceAccounts, Policies int // only attached policies count
 	Notes                                    []string
 	Blockers                                 []string      // the reasons why the takeover would stop unless it is forced
 	Downtime                                 time.Duration // an estimate
@@ -162,7 +162,7 @@ func PlanVolume(ctx context.Context, volume *miniodisk.Volume, progress func(ver
 }
 
 func (p *VolumePlan) addUsers(e *minioExport) {
-	p.Users, p.Groups, p.ServiceAccounts, p.Policies = len(e.users), len(e.groups), len(e.serviceAccounts), len(e.policies)
+	p.Users, p.Groups, p.ServiceAccounts, p.Policies = len(e.users), len(e.groups), len(e.serviceAccounts), len(e.mappedPolicies())
 	for _, name := range sortedKeys(e.mappedPolicies()) {
 		if e.policies[name] == nil {
 			continue

@@ -158,7 +158,11 @@ func (r *jobRunner) beginPurge(ctx context.Context, job *Job) error {
 	if job.Takeover.hasRunSince(volume.Marks(ctx)) {
 		return minioRanError()
 	}
-	if err := r.updatePurge(ctx, job, func(p *Purge) { p.BackedUp = true }); err != nil {
+	if err := r.updatePurge(ctx, job, func(p *Purge) {
+		if !p.BackedUp { // nothing is deleted yet, so a drive that has returned misses nothing
+			p.BackedUp, p.MissingDrives = true, volume.Missing()
+		}
+	}); err != nil {
 		return err
 	}
 	return volume.Retire(ctx)

@@ -44,7 +44,7 @@ func (r *jobRunner) scan(ctx context.Context, job *Job) error {
 		return err
 	}
 	if _, err := r.runRound(ctx, job); err != nil {
-		return fmt.Errorf("%w; to continue without a bucket, run: holdfast admin import skip %s BUCKET", err, job.Source)
+		return fmt.Errorf("%w; to continue without a bucket, run: holdfast admin import skip minio BUCKET", err)
 	}
 	if job.Takeover.hasRunSince(r.from.drives.volume.Marks(ctx)) {
 		return errors.New("the drives changed during the scan; stop MinIO")
@@ -97,7 +97,9 @@ func (r *jobRunner) beginScan(ctx context.Context, job *Job) error {
 			j.SwitchRequestedAt, err = r.i.newRequestTimestamp(ctx, j.Source)
 			j.VerifyRequestedAt, j.Force, *j.Takeover = j.SwitchRequestedAt, false, TakeoverState{}
 		}
-		j.Takeover.Marks = marks
+		if j.Takeover.Marks = marks; !j.Takeover.NeedsForce && len(j.Buckets) == 0 {
+			j.Takeover.Waiting = "" // the drives were the reason
+		}
 		j.Buckets = slices.DeleteFunc(union(j.Buckets, names), func(name string) bool { return slices.Contains(j.Skipped, name) })
 		return err
 	})

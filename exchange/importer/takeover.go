@@ -15,11 +15,21 @@ import (
 	"holdfast/meta/documents"
 )
 
+// A takeover of MinIO's drives is the import with the source `minio`. Its job has the field
+// `takeover`, and the states of its buckets have the fields `scan` and `purge`. The system group
+// also has these documents:
+//
+//	cluster-origin/minio    true; the cluster was formed on MinIO's drives
+//	import-takeovers/minio  the time at which the takeover was finished, as JSON
+//
+// The data directory of each drive is `.holdfast`. Its file `minio-config` is a copy of MinIO's
+// stored configuration, and is encrypted if the original was.
+
 // TakeoverSource is the name of the source that holds MinIO's files on this cluster's drives.
 const TakeoverSource = "minio"
 
 // finishedTakeovers is the collection that records the end of a takeover, so that MinIO's remaining
-// files do not start another. Its only document holds the time, as JSON.
+// files do not start another.
 const finishedTakeovers = "import-takeovers"
 
 // forceCommand accepts the problems that stop a takeover.
@@ -158,7 +168,7 @@ func (i *Importer) startTakeover(ctx context.Context) error {
 func (i *Importer) switchTakeover(ctx context.Context, j *Job, force bool) error {
 	if j.State != Switched {
 		if force && !j.Force && !j.Takeover.NeedsForce {
-			return invalidArgument("The scan has not yet reported anything that --force could skip. See: holdfast admin import status %s", j.Source)
+			return invalidArgument("The scan has not yet reported anything that --force could skip. See: holdfast admin import status minio")
 		}
 		j.Force = force
 		return nil
@@ -180,10 +190,10 @@ func (i *Importer) switchTakeover(ctx context.Context, j *Job, force bool) error
 func (i *Importer) finishTakeover(ctx context.Context, j *Job, abandon bool) error {
 	switch {
 	case j.State != Switched || j.isPurging():
-		return invalidArgument("The takeover cannot be finished during its scan or its purge. See: holdfast admin import status %s", j.Source)
+		return invalidArgument("The takeover cannot be finished during its scan or its purge. See: holdfast admin import status minio")
 	case abandon:
 	case j.Takeover.Purge == nil || j.Takeover.Purge.Canceled:
-		return invalidArgument("MinIO's files have not been purged. Run: holdfast admin import purge %s", j.Source)
+		return invalidArgument("MinIO's files have not been purged. Run: holdfast admin import purge minio")
 	default:
 		if err := i.checkBackfillComplete(ctx, j.Source); err != nil {
 			return err

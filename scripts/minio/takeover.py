@@ -29,7 +29,7 @@ from history import BULK, LOCKED, MASTER_KEY, MIB, ORIGIN, SUSPENDED, UNREAD, Hi
 from probes import ADMIN
 
 BULK_COUNTS = (200, 800, 3200)  # if a phase ends before its kill, the test is repeated with more objects
-SMALL_DRIVE, FULL_FRACTION = 3584 * MIB, 0.8  # a purge needs over 512 MiB free for its metadata backup
+SMALL_DRIVE, FULL_FRACTION = 2048 * MIB, 0.8  # too full for a metadata backup
 MIN_FREE = 64 * MIB  # a drive with less free space counts as filled
 
 
@@ -153,7 +153,7 @@ class Takeover:
         if len(history.unreadable) > 3 + steps // 10:
             raise Failure("MinIO cannot read too many of its versions")
         server.stop()
-        # A compressed SSE-C version is converted only if a client reads it while there is free space.
+        # A compressed SSE-C version is converted only if a client reads it while there is free space, or after a purge.
         self.needs_key = {name for name, content in history.versions.items() if content and content.customer and name.key.endswith(".log")}
         self.may_keep = {name[:2] for name in history.unreadable} | {name[:2] for name in self.needs_key if layout.full or name.bucket == UNREAD}
         if layout.stale and not self.options.control:  # MinIO can return tags from a stale drive
