@@ -114,3 +114,15 @@ func TestClaimCannotSelectAnotherPrefix(t *testing.T) {
 		}
 	}
 }
+
+func TestClaimSelectsOnlyMinIOsBuiltInPoliciesInMinIOMode(t *testing.T) {
+	f, idp := newFixture(t), oidctest.New(t)
+	s := f.newStoreWithPolicyClaim(t, idp)
+	s.cfg.MinIOMode = true
+	for name, want := range map[string]bool{"readwrite": true, "ReadWrite": false, "AmazonS3FullAccess": false} {
+		_, _, err := s.NewClaimSession(t.Context(), idp.Sign(t, f.clock(), oidctest.Claims{"groups": name}), SessionOptions{Duration: time.Hour})
+		if (err == nil) != want {
+			t.Errorf("%s: got %v, want a session: %t", name, err, want)
+		}
+	}
+}

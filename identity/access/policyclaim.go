@@ -74,7 +74,7 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 			names = append(names, name)
 			if m, err := n.policyByName(account, name); err == nil && m.administrative && !s.claimsCanGrantAdmin() {
 				ignored = m.Name
-			} else if err == nil {
+			} else if err == nil && s.claimSelects(name, m) {
 				policies = append(policies, m)
 			}
 		}
@@ -88,6 +88,18 @@ func (s *Store) resolvePolicyClaim(ctx context.Context, rawToken string) (*Beare
 		return nil, nil, newError(CodeNoPolicies, "None of the policies in the claim %s exists: %.300q.", signIn.PolicyClaim, names)
 	}
 	return &Bearer{token, p}, policies, nil
+}
+
+// claimSelects reports whether a name in a claim selects m, which has that name except for case. In
+// MinIO mode, a name that granted nothing in MinIO must not select a policy by coincidence.
+func (s *Store) claimSelects(name string, m *ManagedPolicy) bool {
+	switch {
+	case !bool(s.cfg.MinIOMode) || m.administrative:
+		return true
+	case m.Account == s.FirstAccount().ID:
+		return m.Name == name || m.Dialect() != policy.MinIO
+	}
+	return policy.MinIOName(m.ARN()) != "" || slices.Contains([]string{"readonly", "readwrite", "writeonly", "diagnostics", "consoleAdmin"}, name)
 }
 
 // federatedName converts a token's subject to a name that is valid in an ARN. If the subject is too
