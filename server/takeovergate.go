@@ -7,7 +7,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holdfast/exchange/importer"
 	"holdfast/exchange/miniodisk"
 	"holdfast/internal/wait"
 )
@@ -86,21 +85,10 @@ func (s *server) checkTakeover(ctx context.Context) (reason, err error) {
 				return nil, err
 			}
 		}
-		if err != nil && !s.isTakeoverFinished(ctx) {
-			return fmt.Errorf("cannot read MinIO's configuration: %w", err), nil
-		} else if err != nil { // the drives may have been replaced since
-			s.cfg.Logger.Warn("starting without MinIO's stored configuration", "error", err)
+		if err != nil { // the defaults could allow more than the stored settings
+			return fmt.Errorf("cannot read MinIO's stored settings: %w; if its drives are gone, set variables instead, and add --ignore-minio-settings all", err), nil
 		}
 	}
 	t.configured.Store(true)
 	return t.imports.CheckTakeover(ctx), nil
-}
-
-// isTakeoverFinished reports whether no data depends on MinIO's drives anymore.
-func (s *server) isTakeoverFinished(ctx context.Context) bool {
-	if s.takeover.imports.CheckTakeover(ctx) != nil {
-		return false
-	}
-	summary, err := importer.ReadTakeover(ctx, s.core.meta)
-	return err == nil && (summary == nil || summary.Versions == 0)
 }

@@ -79,9 +79,6 @@ func printTakeover(w *display.Screen, st *importer.Status) {
 		for _, text := range b.DifferingSettings {
 			notes = append(notes, b.Bucket+": setting differs from MinIO's: "+text)
 		}
-		for _, f := range purge.Failures {
-			kept = append(kept, b.Bucket+"/"+f.Key+": "+f.Reason)
-		}
 		if purge.Stale > 0 {
 			kept = append(kept, fmt.Sprintf("%s: the remains of %s that MinIO had deleted while a drive was offline", b.Bucket, display.Plural(int(purge.Stale), "key")))
 		}
@@ -90,10 +87,10 @@ func printTakeover(w *display.Screen, st *importer.Status) {
 		kept = append(kept, "any files on "+display.Plural(p.MissingDrives, "missing drive"))
 	}
 	t.Print(w)
-	printList(w, "Not imported or not converted", summary.Failures)
+	printList(w, "Keys that were not imported, converted or purged", summary.Failures)
 	printList(w, "Settings and users that were not imported", summary.LostSettings)
 	printList(w, "Notes", notes)
-	printList(w, "Not purged", kept)
+	printList(w, "Other files that were not purged", kept)
 	if !summary.Scanning {
 		fmt.Fprint(w, "\n"+takeoverAdvice(st, summary))
 	}
@@ -139,6 +136,8 @@ func takeoverAdvice(st *importer.Status, summary *importer.TakeoverSummary) (tex
 	switch {
 	case p == nil || p.Canceled:
 		text += "When you no longer need to return to MinIO, run: holdfast admin import purge " + st.Source + " --yes\n"
+	case isPurged(st) && summary.FilesRemain:
+		text += "No object depends on the remaining files. Delete them, and run: holdfast admin import finish minio --abandon\n"
 	case isPurged(st):
 		text += "No object depends on MinIO's files any more. To end the takeover, run: holdfast admin import finish " + st.Source + "\n"
 	case !p.Ended.IsZero():

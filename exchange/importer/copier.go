@@ -70,6 +70,9 @@ type copier struct {
 // syncKey makes the local versions of a key match the source. The local argument lists the existing
 // local versions, oldest first.
 func (c *copier) syncKey(ctx context.Context, history keyHistory, local []object.VersionEntry) (result keyResult) {
+	if history.err != nil && len(local) > 0 { // a version that is not listed may still exist
+		return keyResult{err: history.err}
+	}
 	defer func() { result.err = cmp.Or(history.err, result.err) }()
 	switch result.err = c.matchSealedNullVersion(ctx, history, local); {
 	case result.err != nil:

@@ -104,7 +104,11 @@ func (i *Importer) Job() jobs.Job {
 		Name: "import", Unit: "version", Scope: jobs.SystemGroup, Interval: i.cfg.PollInterval, StallAfter: stallAfter,
 		Start: func(uint32) jobs.Task {
 			runners := map[string]*jobRunner{}
-			step := func(ctx context.Context) error { return i.superviseImports(ctx, runners) }
+			polls := 0
+			step := func(ctx context.Context) error {
+				polls++
+				return i.superviseImports(ctx, runners, polls%recoveryCheckPolls == 1)
+			}
 			if i.cfg.Standalone {
 				return jobs.Task{Step: step, Wake: i.wake}
 			}
@@ -124,12 +128,15 @@ const leaderGracePolls = 5
 // superviseImports runs a subtask for each import that has work to do, and passes changes on to it.
 // If the imports cannot be read, it stops all subtasks, because another node may have become the
 // leader. runners holds the most recent runner of each source.
-func (i *Importer) superviseImports(ctx context.Context, runners map[string]*jobRunner) error {
+func (i *Importer) superviseImports(ctx context.Context, runners map[string]*jobRunner, checkRecoveries bool) error {
 	reading, cancel := context.WithTimeout(ctx, 2*i.cfg.PollInterval+time.Second)
 	defer cancel()
 	all, err := documents.Read[Job](reading, i.cfg.Metadata, jobCollection)
 	active := map[string]Job{}
 	for _, j := range all {
+		if checkRecoveries && j.Takeover != nil && j.State == Switched && !j.isPurging() {
+			jobs.Warn(ctx, i.recountAfterRecovery(reading, &j))
+		}
 		if j.State == Copying || j.State == Switching || i.hasWorkAfterSwitch(ctx, &j) {
 			active[j.Source] = j
 			if r := runners[j.Source]; r != nil {

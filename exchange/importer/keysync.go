@@ -92,7 +92,6 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 // translateKeyPolicy translates the policy of a service account. It never returns "", because a key
 // without a policy has all of its user's permissions.
 func translateKeyPolicy(doc []byte) string {
-	const denyAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
 	return cmp.Or(miniopolicy.Translate(doc, miniopolicy.ImportedUser).Text, denyAll)
 }
 

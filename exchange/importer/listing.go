@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"crypto/sha256"
+	"encoding/binary"
 	"fmt"
 	"strings"
 	"time"
@@ -34,6 +35,15 @@ type keyHistory struct {
 	key      string
 	versions []version
 	err      error // why versions is incomplete, or why one of them is not supported
+}
+
+// digest returns a hash of the key's versions. The sum over many keys reveals any added version.
+func (h *keyHistory) digest() (sum uint64) {
+	for n := range h.versions {
+		hash := sha256.Sum256(append(h.versions[n].ID[:], h.key...))
+		sum += binary.BigEndian.Uint64(hash[:])
+	}
+	return sum
 }
 
 // walkKeys calls fn in key order for each key that sorts after startAfter.

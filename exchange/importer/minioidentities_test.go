@@ -4,7 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"holdfast/exchange/importer"
 	"holdfast/identity/access"
+	"holdfast/meta/documents"
 )
 
 // In MinIO, a member of a disabled group also loses the permissions of its own policies.
@@ -52,4 +54,21 @@ func TestImportMapsConsoleAdminToBuiltInPolicy(t *testing.T) {
 		t.Errorf("notes: %s", notes)
 	}
 	u.wantReaders("ann bob svc")
+}
+
+// A token can name a policy that is not attached to any user.
+func TestTakeoverKeepsRestrictionsOfUnattachedPolicies(t *testing.T) {
+	t.Parallel()
+	u := newUserTrial(t)
+	must(t, documents.Put(t.Context(), u.to.Meta, "imports", "old", importer.Job{Source: "old", State: importer.Stopped, Takeover: &importer.TakeoverState{}}))
+	const invalid = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":["s3:*"],"Resource":["arn:aws:s3:::hr/*"],"Condition":{"Unknown":{"a":["b"]}}}]}`
+	u.edit("policies.json", `{"photos"`, `{"deny-hr":`+invalid+`,"AmazonS3FullAccess":`+photosPolicy(`"s3:GetObject"`)+`,"photos"`)
+	notes := u.run()
+	for name, want := range map[string]string{"deny-hr": `"Deny"`, "AmazonS3FullAccess": "photos"} {
+		m, err := u.to.Access.PolicyByName(t.Context(), u.account, name)
+		must(t, err)
+		if v, _ := m.Version(m.Default); !strings.Contains(v.Document, want) {
+			t.Errorf("policy %s is %s; notes: %s", name, v.Document, notes)
+		}
+	}
 }

@@ -331,7 +331,7 @@ func (i *Importer) checkBackfillComplete(ctx context.Context, source string) err
 	var left Remaining
 	var buckets []string
 	for _, m := range moved {
-		if m.Remaining.IsEmpty() {
+		if m.Remaining.IsEmpty() && m.Scan == nil { // a takeover's count can be months old
 			continue
 		}
 		l, err := countStubs(ctx, i.cfg.Engine, m.Bucket) // recount, because client reads may have copied the rest

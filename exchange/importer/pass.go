@@ -83,8 +83,9 @@ type passRunner struct {
 }
 
 type pendingKey struct {
-	key  string
-	done bool
+	key    string
+	digest uint64
+	done   bool
 }
 
 // start waits for a free slot and then copies a key in the background.
@@ -92,7 +93,7 @@ func (r *passRunner) start(ctx context.Context, history keyHistory, local []obje
 	if ctx.Err() != nil {
 		return
 	}
-	u := &pendingKey{key: history.key}
+	u := &pendingKey{key: history.key, digest: history.digest()}
 	r.mu.Lock()
 	r.order = append(r.order, u)
 	r.mu.Unlock()
@@ -117,6 +118,7 @@ func (r *passRunner) recordResult(pending *pendingKey, history *keyHistory, resu
 	pending.done = true
 	for len(r.order) > 0 && r.order[0].done {
 		r.pass.After = r.order[0].key
+		r.pass.Digest += r.order[0].digest
 		r.order = r.order[1:]
 	}
 	r.pass.addResult(history, result)

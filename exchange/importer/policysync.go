@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"holdfast/identity/access"
 	"holdfast/identity/miniopolicy"
@@ -20,10 +21,19 @@ const builtInAccount = "aws"
 // allowNothing is a policy whose only resource cannot exist.
 const allowNothing = `{"Version":"2012-10-17","Statement":[{"Effect":"Allow","Action":["s3:GetObject"],"Resource":["arn:aws:s3:::-/-"]}]}`
 
+const denyAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":"*","Resource":"*"}]}`
+
 func policyRef(name string) entryRef { return entryRef{Kind: entryPolicy, Name: name} }
 
 func (u *userImport) syncPolicies(ctx context.Context) error {
 	mapped := u.from.mappedPolicies()
+	spellings := map[string]string{}
+	for _, name := range sortedKeys(u.from.policies) {
+		if other := spellings[strings.ToLower(name)]; other != "" && u.takeover { // a token would get the wrong one
+			return fmt.Errorf("the names of the policies %s and %s differ only in case; rename one of them in MinIO", other, name)
+		}
+		spellings[strings.ToLower(name)] = name
+	}
 	for _, name := range sortedKeys(u.from.policies) {
 		if err := u.syncPolicy(ctx, name, mapped[name]); err != nil {
 			return err
@@ -64,12 +74,16 @@ func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) e
 		return nil
 	}
 	report := u.addNote
-	if mapped {
+	if mapped || u.takeover { // tokens can name any policy
 		report = u.addBlocker
 	}
 	if err := u.to.ValidateMinIOPolicy(doc); err != nil {
 		report("policy %s was not imported: %v", name, err)
-		return nil
+		if !u.takeover || !builtIn && !u.from.hasDeny(name) {
+			return nil
+		}
+		u.addNote("policy %s denies everything until you replace it", name)
+		doc, _ = miniopolicy.Import([]byte(denyAll))
 	}
 	for _, local := range u.candidateNames(name, mapped) {
 		if done, err := u.tryMapPolicy(ctx, name, local, doc); err != nil || done {

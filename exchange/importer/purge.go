@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 	"unicode/utf8"
 
@@ -41,10 +42,11 @@ type Purge struct {
 	Canceled      bool      `json:"canceled,omitempty"`
 }
 
-// BucketPurge holds the progress of a purge in one bucket. Keys and Bytes cover all rounds.
+// BucketPurge holds the progress of a purge in one bucket. Keys, Bytes and Digest cover all rounds.
 type BucketPurge struct {
-	Keys  int64 `json:"keys"` // keys whose files were deleted
-	Bytes int64 `json:"bytes"`
+	Keys   int64  `json:"keys"` // keys whose files were deleted
+	Bytes  int64  `json:"bytes"`
+	Digest uint64 `json:"digest,string"` // see keyHistory.digest
 	// Deleting lists the keys that were checked, and whose files may be partly deleted.
 	Deleting []string `json:"deleting,omitempty"`
 
@@ -77,7 +79,7 @@ func (i *Importer) Purge(ctx context.Context, source string) (*Job, error) {
 			return err
 		}
 		if j.Takeover.hasRunSince(from.drives.volume.Marks(ctx)) {
-			return minioRanError()
+			return j.Takeover.minioRanError()
 		}
 		if !j.isPurging() {
 			j.Takeover.Purge = &Purge{Requested: time.Now().UTC(), Round: cmp.Or(j.Takeover.Purge, &Purge{}).Round + 1}
@@ -101,9 +103,10 @@ func (r *jobRunner) purge(ctx context.Context) error {
 		return err
 	}
 	var retry, progressed bool
+	var keptTwice int64
 	for _, name := range job.Buckets {
 		state := cmp.Or(states[name], &BucketState{Source: job.Source, Bucket: name})
-		if failed := r.purgeBucket(ctx, job, state); failed != nil {
+		if failed := r.purgeBucket(ctx, job, state, &keptTwice); failed != nil {
 			err = cmp.Or(err, fmt.Errorf("bucket %s: %w", name, failed))
 		}
 		retry, progressed = retry || state.Purge.Retry, progressed || state.Purge.Progressed
@@ -156,7 +159,7 @@ func (r *jobRunner) beginPurge(ctx context.Context, job *Job) error {
 		}
 	}
 	if job.Takeover.hasRunSince(volume.Marks(ctx)) {
-		return minioRanError()
+		return job.Takeover.minioRanError()
 	}
 	if err := r.updatePurge(ctx, job, func(p *Purge) {
 		if !p.BackedUp { // nothing is deleted yet, so a drive that has returned misses nothing
@@ -176,7 +179,9 @@ type purger struct {
 	state *BucketState
 	local localLister
 	// recovered is set if versions may be missing locally because metadata was lost.
-	recovered bool
+	recovered   bool
+	compareOnce func() error // calls compareWithScan
+	keptTwice   *int64       // bytes that this round has converted but could not purge
 
 	batch            []purgeCandidate
 	bytes, nameBytes int64
@@ -184,14 +189,15 @@ type purger struct {
 
 type purgeCandidate struct {
 	keyHistory
-	local  []object.VersionEntry
-	bytes  int64
-	result error
+	local     []object.VersionEntry
+	bytes     int64
+	converted int64 // bytes
+	result    error
 }
 
-func (r *jobRunner) purgeBucket(ctx context.Context, job *Job, state *BucketState) error {
+func (r *jobRunner) purgeBucket(ctx context.Context, job *Job, state *BucketState, keptTwice *int64) error {
 	if old := cmp.Or(state.Purge, &BucketPurge{}); old.Round != job.Takeover.Purge.Round {
-		state.Purge = &BucketPurge{Keys: old.Keys, Bytes: old.Bytes, Deleting: old.Deleting, Round: job.Takeover.Purge.Round}
+		state.Purge = &BucketPurge{Keys: old.Keys, Bytes: old.Bytes, Digest: old.Digest, Deleting: old.Deleting, Round: job.Takeover.Purge.Round}
 	} else if !old.Ended.IsZero() {
 		return nil
 	}
@@ -203,6 +209,7 @@ func (r *jobRunner) purgeBucket(ctx context.Context, job *Job, state *BucketStat
 		return err
 	}
 	p := &purger{copier: c, i: r.i, job: job, state: state, local: localLister{engine: c.to, bucket: c.bucket, after: state.Purge.After}}
+	p.keptTwice, p.compareOnce = keptTwice, sync.OnceValue(func() error { return p.compareWithScan(ctx) })
 	if err := p.resumeDeletion(ctx); err != nil {
 		return err
 	}
@@ -278,7 +285,9 @@ func (p *purger) flush(ctx context.Context) (err error) {
 		return err
 	}
 	for n := range p.batch {
-		p.state.Purge.record(&p.batch[n])
+		if p.state.Purge.record(&p.batch[n]); p.batch[n].result != nil {
+			*p.keptTwice += p.batch[n].converted
+		}
 		jobs.Advance(ctx, len(p.batch[n].versions))
 	}
 	p.batch, p.bytes, p.nameBytes = nil, 0, 0
@@ -295,30 +304,49 @@ func (p *BucketPurge) record(k *purgeCandidate) {
 	}
 	switch {
 	case k.result != nil:
-		p.Kept++
+		p.keep(k.key, k.result)
 		p.Retry = p.Retry || mayPassLater(k.result)
-		if len(p.Failures) < maxFailures {
-			p.Failures = append(p.Failures, Failure{Key: k.key, Reason: k.result.Error()})
-		}
 	case len(k.versions) == 0:
 		p.Stale++
 	default:
 		p.Keys, p.Bytes, p.Progressed, p.Deleting = p.Keys+1, p.Bytes+k.bytes, true, append(p.Deleting, k.key)
+		p.Digest += k.digest()
 	}
 }
 
+func (p *BucketPurge) keep(key string, reason error) {
+	if p.Kept++; len(p.Failures) < maxFailures {
+		p.Failures = append(p.Failures, Failure{Key: key, Reason: reason.Error()})
+	}
+}
+
+// deleteFiles deletes the checked keys. It fails if a drive is offline, and reports the keys that a
+// working drive cannot delete as kept.
 func (p *purger) deleteFiles(ctx context.Context) error {
 	if err := p.i.cfg.Takeover.CheckDeletion(ctx); err != nil {
 		return err
 	}
+	s := p.state.Purge
+	results := make([]error, len(s.Deleting))
 	deletions, ctx := errgroup.WithContext(ctx)
 	deletions.SetLimit(p.job.Parallel)
-	for _, key := range p.state.Purge.Deleting {
-		deletions.Go(func() error { return p.from.drives.volume.RemoveKey(ctx, p.bucket, key) })
+	for n, key := range s.Deleting {
+		deletions.Go(func() error {
+			if results[n] = p.from.drives.volume.RemoveKey(ctx, p.bucket, key); errors.Is(results[n], miniodisk.ErrUnavailable) {
+				return results[n]
+			}
+			return ctx.Err()
+		})
 	}
-	err := deletions.Wait()
-	if err == nil {
-		p.state.Purge.Deleting = nil
+	if err := deletions.Wait(); err != nil {
+		return err
 	}
-	return err
+	for n, err := range results {
+		if err != nil {
+			s.Keys--
+			s.keep(s.Deleting[n], err)
+		}
+	}
+	s.Deleting = nil
+	return nil
 }

@@ -11,9 +11,9 @@ import (
 	"hash"
 	"io"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
+	"holdfast/cluster/jobs"
 	"holdfast/exchange/miniodisk"
 	"holdfast/internal/id"
 	"holdfast/internal/kind"
@@ -51,7 +51,7 @@ func (p *purger) checkKey(ctx context.Context, k *purgeCandidate) error {
 	var first error
 	for n := range k.versions {
 		v := &k.versions[n]
-		if err := p.checkVersion(ctx, v, local[v.ID]); err != nil {
+		if err := p.checkVersion(ctx, k, v, local[v.ID]); err != nil {
 			first = cmp.Or(first, fmt.Errorf("version %s: %w", v.Name, err))
 		}
 		delete(local, v.ID)
@@ -65,7 +65,7 @@ func (p *purger) checkKey(ctx context.Context, k *purgeCandidate) error {
 }
 
 // checkVersion checks one of MinIO's versions. local is nil if this cluster does not list it.
-func (p *purger) checkVersion(ctx context.Context, v *version, local *object.VersionEntry) error {
+func (p *purger) checkVersion(ctx context.Context, k *purgeCandidate, v *version, local *object.VersionEntry) error {
 	switch {
 	case local == nil:
 		return p.checkDeleted(ctx, v)
@@ -74,9 +74,7 @@ func (p *purger) checkVersion(ctx context.Context, v *version, local *object.Ver
 	case v.Marker:
 		return nil
 	case local.Away:
-		if err := p.fillStub(ctx, v, local.Customer, &keyResult{}); errors.Is(err, errCustomerKeyRequired) {
-			return fmt.Errorf("%w, and is compressed or has a part above 5 GiB; read it with its key to convert it", err)
-		} else if err != nil {
+		if err := p.convert(ctx, k, v); err != nil {
 			return err
 		}
 	}
@@ -86,17 +84,51 @@ func (p *purger) checkVersion(ctx context.Context, v *version, local *object.Ver
 // checkDeleted returns nil if a client or a lifecycle rule has deleted or replaced v. That follows
 // from its absence only if the scan imported it, and no metadata has been lost since.
 func (p *purger) checkDeleted(ctx context.Context, v *version) error {
-	scan := p.state.Scan
-	// A failure can stand for a whole directory that was unreadable.
-	skipped := slices.ContainsFunc(scan.Failures, func(f Failure) bool { return strings.HasPrefix(v.Key+"/", strings.TrimSuffix(f.Key, "/")+"/") })
-	if skipped || p.recovered || p.job.Takeover.MinIORan || scan.Failed > int64(len(scan.Failures)) || v.Modified.After(scan.Ended) {
+	if scan := p.state.Scan; p.recovered || scan.Failed > int64(len(scan.Failures)) {
 		return errUnknownVersion
+	}
+	if err := p.compareOnce(); err != nil {
+		return err
 	}
 	_, err := p.to.LookupRemoteVersion(ctx, p.bucket, v.Key, v.ID)
 	if kind.Is(err, kind.NoSuchVersion) || kind.Is(err, kind.NoSuchKey) || kind.Is(err, kind.NoSuchBucket) {
 		return nil
 	}
 	return cmp.Or(err, errors.New("the version exists, but was not listed"))
+}
+
+// compareWithScan returns errUnknownVersion unless the remaining and the purged versions of the
+// bucket are exactly those that the scan found. They differ if MinIO has written since, if files were
+// restored, or if a drive or directory has become readable.
+func (p *purger) compareWithScan(ctx context.Context) error {
+	sum := p.state.Purge.Digest
+	err := p.from.walkKeys(ctx, p.bucket, "", func(h keyHistory) error {
+		sum += h.digest()
+		jobs.Advance(ctx, 0)
+		return nil
+	})
+	if err == nil && sum != p.state.Scan.Digest {
+		return errUnknownVersion
+	}
+	return err
+}
+
+// convert converts a stub. It may use all free space, since the purge releases as much, unless this
+// round has already had to keep both copies of too much data.
+func (p *purger) convert(ctx context.Context, k *purgeCandidate, v *version) error {
+	if *p.keptTwice >= maxBatchBytes {
+		if !p.from.space.reserve(v.Size) {
+			return errNoRoom
+		}
+		defer p.from.space.release(v.Size)
+	}
+	err := p.fillStub(ctx, v, v.stored.Encryption == miniodisk.SSEC, &keyResult{})
+	if errors.Is(err, errCustomerKeyRequired) {
+		return fmt.Errorf("%w, and is compressed or has a part above 5 GiB; read it with its key to convert it", err)
+	} else if err == nil {
+		k.converted += v.Size
+	}
+	return err
 }
 
 // checkCopy reads a converted version from the drives, and checks it against evidence that MinIO

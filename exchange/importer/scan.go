@@ -53,6 +53,7 @@ func (r *jobRunner) scan(ctx context.Context, job *Job) error {
 	if err != nil {
 		return err
 	}
+	var moreKeys int64
 	for _, name := range job.Buckets {
 		preview, _, err := r.i.previewSettings(ctx, r.from, name)
 		s := states[name]
@@ -61,10 +62,17 @@ func (r *jobRunner) scan(ctx context.Context, job *Job) error {
 		}
 		blockers = append(blockers, union(takeoverBlockers(s), takeoverBlockers(preview))...)
 		if p := &s.Current; p.Failed > 0 {
+			moreKeys += p.Failed - 1
 			blockers = append(blockers, fmt.Sprintf("bucket %s: %d of its keys, such as %q: %s", name, p.Failed, p.Failures[0].Key, p.Failures[0].Reason))
 		}
 	}
-	if len(blockers) > 0 && !job.Force {
+	if losses := int64(len(blockers)) + moreKeys; losses > 0 && (!job.Force || losses > job.Takeover.Losses) {
+		if _, err := r.i.modifyJob(ctx, job.Source, func(j *Job) error {
+			j.Force, j.Takeover.Losses = j.Force && losses <= j.Takeover.Losses, losses
+			return nil
+		}); err != nil {
+			return err
+		}
 		return fmt.Errorf("cannot import everything: %s; %w", strings.Join(limitNotes(blockers, maxFailures), "; "), errNeedsForce)
 	}
 	return nil
@@ -112,19 +120,18 @@ func (r *jobRunner) beginScan(ctx context.Context, job *Job) error {
 // takeOverUsers imports MinIO's users, and checks its server settings. It returns the losses that
 // the operator must accept.
 func (r *jobRunner) takeOverUsers(ctx context.Context) (lost []string, err error) {
-	export, exportErr := r.from.exportMinIOUsers(ctx)
-	for _, err := range []error{exportErr, r.from.drives.volume.CheckConfig(ctx)} {
-		if errors.Is(err, miniodisk.ErrUnavailable) {
-			return nil, err
-		} else if err != nil {
-			lost = append(lost, err.Error())
-		}
+	if err := r.from.drives.volume.CheckConfig(ctx); errors.Is(err, miniodisk.ErrUnavailable) {
+		return nil, err
+	} else if err != nil {
+		lost = append(lost, err.Error())
 	}
-	users := &ImportedUsers{}
-	if export != nil {
-		if users, err = r.i.syncMinIOUsers(ctx, r.from, export, r.i.cfg.Root.AccessKey, false); err != nil {
-			return nil, err
-		}
+	export, err := r.from.exportMinIOUsers(ctx)
+	if err != nil { // this cannot be forced, because the file may hold a restriction
+		return nil, fmt.Errorf("%w; attach any missing drives, or heal or delete this entry in MinIO", err)
+	}
+	users, err := r.i.syncMinIOUsers(ctx, r.from, export, r.i.cfg.Root.AccessKey, false)
+	if err != nil {
+		return nil, err
 	}
 	lost = append(lost, users.Blockers...)
 	notes := slices.DeleteFunc(users.Notes, func(note string) bool { return slices.Contains(lost, note) })

@@ -101,9 +101,10 @@ type Pass struct {
 	// compared.
 	SwitchRequestedAt time.Time `json:"asked,omitzero"`
 	Ended             time.Time `json:"ended,omitzero"`
-	After             string    `json:"after,omitempty"` // all keys up to and including this one are done
-	Keys              int64     `json:"keys"`            // keys compared
-	Seen              int64     `json:"seen"`            // number of source versions of the compared keys
+	After             string    `json:"after,omitempty"`         // all keys up to and including this one are done
+	Keys              int64     `json:"keys"`                    // keys compared
+	Seen              int64     `json:"seen"`                    // number of source versions of the compared keys
+	Digest            uint64    `json:"digest,omitempty,string"` // of the keys that are done; see keyHistory.digest
 	SeenBytes         int64     `json:"seen_bytes,omitempty"`
 	Versions          int64     `json:"versions"` // versions copied
 	Bytes             int64     `json:"bytes"`

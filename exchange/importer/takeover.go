@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -61,13 +62,13 @@ type TakeoverState struct {
 	Waiting string `json:"waiting,omitempty"` // why the scan or the purge cannot continue
 	// NeedsForce is set if the scan has ended, and Waiting lists what it could not import.
 	NeedsForce bool `json:"needs_force,omitempty"`
+	// Losses is the number of keys and settings in that report. Force accepts no more than these.
+	Losses int64 `json:"losses,omitempty"`
 	// Marks holds the marks of the drives at the scan; see miniodisk.Marks.
 	Marks map[string]string `json:"marks,omitempty"`
-	// MinIORan is set if the operator chose to ignore what MinIO did after the scan.
-	MinIORan bool     `json:"minio_ran,omitempty"`
-	Notes    []string `json:"notes,omitempty"` // users and policies that were changed or skipped
-	Lost     []string `json:"lost,omitempty"`  // users and server settings whose loss requires force
-	Purge    *Purge   `json:"purge,omitempty"`
+	Notes []string          `json:"notes,omitempty"` // users and policies that were changed or skipped
+	Lost  []string          `json:"lost,omitempty"`  // users and server settings whose loss requires force
+	Purge *Purge            `json:"purge,omitempty"`
 }
 
 // hasRunSince reports whether current marks show that MinIO has used a drive since the scan.
@@ -80,10 +81,13 @@ func (t *TakeoverState) hasRunSince(marks map[string]string) bool {
 	return false
 }
 
-func minioRanError() error {
+func (t *TakeoverState) minioRanError() error {
+	keepMinIO := "To keep MinIO's, stop all nodes and move the directory .holdfast off every drive. "
+	if t.Purge != nil { // MinIO's files may be incomplete
+		keepMinIO = ""
+	}
 	return kind.New(kind.Conflict, "MinIO has run on these drives since Holdfast took them over, so each may have changes that the other lacks. "+
-		"To keep MinIO's, stop all nodes and move the directory .holdfast off every drive. "+
-		"To keep Holdfast's, or if the drives were only copied without their modification times, run: "+forceCommand)
+		"%sTo keep Holdfast's, or if the drives were only copied without their modification times, run: "+forceCommand, keepMinIO)
 }
 
 // loadTakeover returns the job of the takeover, or nil if there is none.
@@ -105,7 +109,7 @@ func (i *Importer) CheckTakeover(ctx context.Context) error {
 	case j == nil:
 		return i.startTakeover(ctx)
 	case j.State == Switched && j.Takeover.hasRunSince(miniodisk.Marks(ctx, i.cfg.Takeover.LocalDrives)):
-		return minioRanError()
+		return j.Takeover.minioRanError()
 	case j.State == Switched:
 		return ctx.Err()
 	}
@@ -145,6 +149,9 @@ func (i *Importer) startTakeover(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if volume.IsRetired() {
+		return errors.New("MinIO's files were purged after an earlier takeover, whose data is missing; stop all nodes, and restore the directory .holdfast on each drive")
+	}
 	now := time.Now().UTC()
 	s := &Source{Name: TakeoverSource, URL: volumeScheme + volume.ID(), InPlace: true, Added: now}
 	if s.Sealed, err = i.box.Seal(nil, s.Name); err != nil {
@@ -179,9 +186,9 @@ func (i *Importer) switchTakeover(ctx context.Context, j *Job, force bool) error
 	}
 	if marks := from.drives.volume.Marks(ctx); j.Takeover.hasRunSince(marks) {
 		if !force {
-			return minioRanError()
+			return j.Takeover.minioRanError()
 		}
-		j.Takeover.Marks, j.Takeover.MinIORan = marks, true
+		j.Takeover.Marks = marks
 	}
 	return nil
 }
@@ -198,11 +205,40 @@ func (i *Importer) finishTakeover(ctx context.Context, j *Job, abandon bool) err
 		if err := i.checkBackfillComplete(ctx, j.Source); err != nil {
 			return err
 		}
+		if t, err := ReadTakeover(ctx, i.cfg.Metadata); err != nil {
+			return err
+		} else if t != nil && t.FilesRemain {
+			return invalidArgument("The purge kept files in these buckets: %s. They may hold the only good copy of an object, and open with old SSE-C keys. "+
+				"Correct the causes and purge again, or pass --abandon to stop tracking these files.", strings.Join(t.BucketsWithFiles, ", "))
+		}
 	}
 	if err := documents.Put(ctx, i.cfg.Metadata, finishedTakeovers, j.Source, time.Now().UTC()); err != nil {
 		return err
 	}
 	return i.deleteSource(ctx, j.Source, false)
+}
+
+// recoveryCheckPolls is the number of poll intervals between two calls of recountAfterRecovery.
+const recoveryCheckPolls = 30
+
+// recountAfterRecovery restarts the conversion of the buckets whose stubs may have returned with
+// older metadata.
+func (i *Importer) recountAfterRecovery(ctx context.Context, j *Job) error {
+	if recovered, err := i.cfg.Takeover.RecoveredSince(ctx, j.Started); err != nil || !recovered {
+		return err
+	}
+	states, err := i.loadBucketStates(ctx, j.Source)
+	for _, s := range states {
+		if err != nil || !s.Remaining.IsEmpty() {
+			continue
+		}
+		var recovered bool
+		if recovered, err = i.cfg.Takeover.RecoveredSince(ctx, s.Remaining.Counted); recovered {
+			s.Remaining = nil
+			err = i.saveBucketState(ctx, s)
+		}
+	}
+	return err
 }
 
 // errNoRoom indicates that a version stays in MinIO's files for lack of free space.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
@@ -33,17 +34,18 @@ type takeover struct {
 	t *testing.T
 	i *importer.Importer
 
-	held, recovered, corruptsCopies, failsRemovals atomic.Bool
+	held, recovered, corruptsCopies atomic.Bool
+	failsRemovals                   atomic.Pointer[error] // for the keys named small, on the first drive
 }
 
 type faultyDrive struct {
 	miniodisk.Drive
-	fails *atomic.Bool
+	fails *atomic.Pointer[error]
 }
 
 func (d faultyDrive) RemoveKey(ctx context.Context, bucket, key string) error {
-	if d.fails.Load() {
-		return errors.New("injected failure")
+	if err := d.fails.Load(); err != nil && key == "small" {
+		return *err
 	}
 	return d.Drive.RemoveKey(ctx, bucket, key)
 }
@@ -65,6 +67,15 @@ func (e corruptingEngine) ReadBack(ctx context.Context, bucket, key string, v id
 
 // startTakeover starts a takeover that has no room for the background conversion.
 func startTakeover(t *testing.T, volume *miniotest.Volume) *takeover {
+	x := newTakeover(t, volume)
+	if x.i.CheckTakeover(t.Context()) == nil {
+		t.Fatal("the node may serve before the scan")
+	}
+	x.await("the scan", func(s *importer.Status) bool { return s.State == importer.Switched || s.Takeover.NeedsForce })
+	return x
+}
+
+func newTakeover(t *testing.T, volume *miniotest.Volume) *takeover {
 	slowtest.Integration(t)
 	x := &takeover{store: newStore(t), Volume: volume, t: t}
 	master, err := miniodisk.ParseMasterKey(miniotest.MasterKey)
@@ -96,10 +107,6 @@ func startTakeover(t *testing.T, volume *miniotest.Volume) *takeover {
 			BackUpMetadata: func(context.Context) error { return nil },
 		}
 	})
-	if x.i.CheckTakeover(t.Context()) == nil {
-		t.Fatal("the node may serve before the scan")
-	}
-	x.await("the scan", func(s *importer.Status) bool { return s.State == importer.Switched || s.Takeover.NeedsForce })
 	return x
 }
 
@@ -219,7 +226,9 @@ func TestTakeoverServesEveryVersionAtEachStage(t *testing.T) {
 func TestPurgeKeepsFilesIfCopyDiffers(t *testing.T) {
 	x := startTakeover(t, convertibleVolume(t, miniotest.Set))
 	x.corruptsCopies.Store(true)
-	x.purge(x.keysWithFiles()...)
+	if s := x.purge(x.keysWithFiles()...); len(s.Summary().Failures) == 0 || x.i.Finish(t.Context(), importer.TakeoverSource, false) == nil {
+		t.Error("the takeover counts as complete although no copy passed its check")
+	}
 }
 
 func TestPurgeWaitsForBackupAndResumesDeletion(t *testing.T) {
@@ -231,32 +240,79 @@ func TestPurgeWaitsForBackupAndResumesDeletion(t *testing.T) {
 	if !slices.Equal(x.keysWithFiles(), before) {
 		t.Error("files were deleted during a backup")
 	}
-	x.failsRemovals.Store(true)
+	x.failsRemovals.Store(new(fmt.Errorf("injected: %w", miniodisk.ErrUnavailable)))
 	x.held.Store(false)
 	x.await("the failure", func(s *importer.Status) bool { return strings.Contains(s.Takeover.Waiting, "injected") })
-	x.failsRemovals.Store(false)
+	x.failsRemovals.Store(nil)
 	x.purge()
 	x.requireVersions(t, x.Versions)
 }
 
-func TestPurgeKeepsVersionsThatMayNotHaveBeenDeleted(t *testing.T) {
-	for name, doubt := range map[string]func(*takeover){
-		"recovery": func(x *takeover) { x.recovered.Store(true) },
-		"MinIO ran": func(x *takeover) {
-			must(x.t, os.Chtimes(filepath.Join(x.Drives[0], ".minio.sys", "tmp"), time.Time{}, time.Now().Add(time.Hour)))
-			if _, err := x.i.Purge(x.t.Context(), importer.TakeoverSource); err == nil {
-				x.t.Error("the purge started although MinIO has run")
-			}
-			x.force("MinIO has run")
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			x := startTakeover(t, convertibleVolume(t, miniotest.Single))
-			must(t, x.RemoveObject(t.Context(), "plain", "small", minio.RemoveObjectOptions{}))
-			doubt(x)
-			x.purge("plain/small")
-		})
+func TestPurgeKeepsAbsentVersionsAfterRecovery(t *testing.T) {
+	x := startTakeover(t, convertibleVolume(t, miniotest.Single))
+	must(t, x.RemoveObject(t.Context(), "plain", "small", minio.RemoveObjectOptions{}))
+	x.recovered.Store(true)
+	x.purge("plain/small")
+}
+
+func TestPurgeNeedsForceAfterMinIOHasRun(t *testing.T) {
+	x := startTakeover(t, convertibleVolume(t, miniotest.Single))
+	must(t, x.RemoveObject(t.Context(), "plain", "small", minio.RemoveObjectOptions{}))
+	must(t, os.Chtimes(filepath.Join(x.Drives[0], ".minio.sys", "tmp"), time.Time{}, time.Now().Add(time.Hour)))
+	if _, err := x.i.Purge(t.Context(), importer.TakeoverSource); err == nil {
+		t.Error("the purge started although MinIO has run")
 	}
+	x.force("MinIO has run")
+	x.purge()
+}
+
+func TestPurgeKeepsFilesThatArrivedAfterScan(t *testing.T) {
+	v := convertibleVolume(t, miniotest.Single)
+	dir, away := filepath.Join(v.Drives[0], "plain", "small"), filepath.Join(t.TempDir(), "small")
+	must(t, os.Rename(dir, away))
+	x := startTakeover(t, v)
+	must(t, os.Rename(away, dir))
+	x.purge("plain/small")
+	x.purge("plain/small")
+}
+
+func TestPurgeContinuesAfterUndeletableKey(t *testing.T) {
+	x := startTakeover(t, convertibleVolume(t, miniotest.Single))
+	x.failsRemovals.Store(new(fs.ErrPermission))
+	x.purge("plain/small", "vault/small")
+}
+
+func TestPurgeStopsConvertingIfItFreesNothing(t *testing.T) {
+	v := convertibleVolume(t, miniotest.Single)
+	parts := v.Versions[slices.IndexFunc(v.Versions, func(o miniotest.Version) bool { return o.Bucket == "plain" && o.Key == "parts" })]
+	from := filepath.Join(v.Drives[0], "plain", "parts")
+	for n := range 160 << 20 / parts.Size {
+		must(t, os.CopyFS(fmt.Sprint(from, n), os.DirFS(from)))
+	}
+	x := startTakeover(t, v)
+	x.corruptsCopies.Store(true)
+	if x.purge(x.keysWithFiles()...).Summary().Versions == 0 {
+		t.Error("all data is stored twice, although the drives are full")
+	}
+}
+
+func TestPurgedDrivesStartNoNewTakeover(t *testing.T) {
+	v := convertibleVolume(t, miniotest.Single)
+	must(t, miniodisk.NewDrive(v.Drives[0]).Retire(t.Context()))
+	if err := newTakeover(t, v).i.CheckTakeover(t.Context()); err == nil || !strings.Contains(err.Error(), "purged") {
+		t.Errorf("got %v, want a refusal", err)
+	}
+}
+
+func TestRescanKeepsStubsOfUnreadableKey(t *testing.T) {
+	v := convertibleVolume(t, miniotest.Single)
+	small, large := filepath.Join(v.Drives[0], "plain", "small", "xl.meta"), filepath.Join(v.Drives[0], "plain", "large", "xl.meta")
+	must(t, os.Truncate(small, 20))
+	x := startTakeover(t, v)
+	must(t, os.Truncate(large, 20))
+	x.await("the second failure", func(s *importer.Status) bool { return s.Takeover.Losses == 2 })
+	_, err := x.Engine.Stat(t.Context(), "plain", "large", "")
+	must(t, err)
 }
 
 func TestPurgeKeepsKeysOfDirectoryThatScanSkipped(t *testing.T) {

@@ -17,7 +17,7 @@ type TakeoverSummary struct {
 	Versions, Bytes int64
 	Buckets         []string // the buckets with such data
 	NoRoom          bool     // some of it does not fit without a purge
-	Failures        []string // a sample of the keys that were skipped or cannot be converted
+	Failures        []string // a sample of the keys that were skipped, or cannot be converted or purged
 	LostSettings    []string
 	// FilesRemain is set if MinIO's files may hold objects that have since been deleted, or that open
 	// with keys that have since been rotated.
@@ -77,6 +77,9 @@ func (t *TakeoverSummary) addBucket(b *BucketState) {
 	failures := cmp.Or(b.Scan, &b.Current).Failures
 	if b.Remaining != nil {
 		failures, t.NoRoom = slices.Concat(failures, b.Remaining.Failures), t.NoRoom || b.Remaining.NoRoom
+	}
+	if b.Purge != nil { // MinIO may have the only good copy
+		failures = slices.Concat(failures, b.Purge.Failures)
 	}
 	for _, f := range failures {
 		if text := fmt.Sprintf("%s/%s: %s", b.Bucket, f.Key, f.Reason); !slices.Contains(t.Failures, text) {

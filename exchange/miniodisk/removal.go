@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -21,6 +22,11 @@ const changeTimeout = 5 * time.Minute
 // Retire makes all present drives unacceptable to MinIO. This package can still read them.
 func (v *Volume) Retire(ctx context.Context) error {
 	return v.change(ctx, func(ctx context.Context, d Drive) error { return d.Retire(ctx) })
+}
+
+// IsRetired reports whether any drive was retired when the volume was opened.
+func (v *Volume) IsRetired() bool {
+	return slices.ContainsFunc(v.members, func(m *member) bool { return m.format.retired })
 }
 
 // RemoveKey deletes all versions of a key from all present drives, which must be retired. After an
@@ -77,6 +83,9 @@ func (d *localDrive) RemoveKey(ctx context.Context, bucket, key string) error {
 		return d.wrap("remove", dir, fs.ErrInvalid)
 	}
 	err := d.removeFiles(ctx, dir)
+	if err != nil && ctx.Err() == nil { // a peer would take any other error for an offline drive
+		err = fmt.Errorf("%w: %w", ErrCorrupt, err)
+	}
 	// Directories that hold other keys remain. So does the bucket.
 	for empty := dir; err == nil && empty != bucket && d.unlink(empty, unix.AT_REMOVEDIR) == nil; {
 		empty = path.Dir(empty)

@@ -293,7 +293,6 @@ class Takeover:
         current, history.versions, history.admin.is_holdfast = history.versions, self.minio_versions, False
         self.report(f"back on MinIO: {facts.compare(history, self.original, facts.record(history, True), True)} facts are equal")
         history.versions, history.admin.is_holdfast = current, True
-        self.may_keep |= {name[:2] for name in history.changed}  # MinIO might have written what Holdfast lacks
         server.stop()
         server.launch(self.options.holdfast)
         server.wait_for("Holdfast reports that MinIO has run", lambda: "--force" in server.log() or server.is_ready())
