@@ -80,7 +80,7 @@ func printTakeover(w *display.Screen, st *importer.Status) {
 			notes = append(notes, b.Bucket+": setting differs from MinIO's: "+text)
 		}
 		if purge.Stale > 0 {
-			kept = append(kept, fmt.Sprintf("%s: the remains of %s that MinIO had deleted while a drive was offline", b.Bucket, display.Plural(int(purge.Stale), "key")))
+			kept = append(kept, fmt.Sprintf("%s: the remains of %s that were deleted from the other drives", b.Bucket, display.Plural(int(purge.Stale), "key")))
 		}
 	}
 	if p := st.Takeover.Purge; p != nil && p.MissingDrives > 0 {
@@ -91,7 +91,7 @@ func printTakeover(w *display.Screen, st *importer.Status) {
 	printList(w, "Settings and users that were not imported", summary.LostSettings)
 	printList(w, "Notes", notes)
 	printList(w, "Other files that were not purged", kept)
-	if !summary.Scanning {
+	if summary.Waiting == "" {
 		fmt.Fprint(w, "\n"+takeoverAdvice(st, summary))
 	}
 	fmt.Fprintln(w)
@@ -108,7 +108,7 @@ func printList(w io.Writer, title string, items []string) {
 
 func takeoverPhase(st *importer.Status, summary *importer.TakeoverSummary) string {
 	switch p := st.Takeover.Purge; {
-	case summary.Scanning:
+	case summary.Scanning, p == nil && summary.Waiting != "":
 		return summary.Waiting
 	case p == nil:
 		return "taken over at " + display.Timestamp(st.Switched)

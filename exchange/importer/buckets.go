@@ -155,6 +155,9 @@ func (i *Importer) Skip(ctx context.Context, source string, buckets []string) (*
 		if err := i.checkBucketsKnown(ctx, j, buckets); err != nil {
 			return err
 		}
+		if j.Takeover != nil { // the report that force refers to is outdated
+			j.Force, j.Takeover.NeedsForce = false, false
+		}
 		j.Skipped = union(j.Skipped, buckets)
 		j.Buckets = slices.DeleteFunc(j.Buckets, func(name string) bool { return slices.Contains(buckets, name) })
 		if len(j.Buckets) == 0 && j.Takeover == nil {

@@ -61,6 +61,9 @@ func (u *userImport) syncUser(ctx context.Context, name string) error {
 	default:
 		if same, err := u.isSameUser(ctx, name, e); err != nil {
 			return err
+		} else if !same && e.Name != name {
+			u.addBlocker("user %s already exists as %s, and names cannot differ only in case: rename one of the two users and import again", name, e.Name)
+			return nil
 		} else if !same {
 			u.addBlocker("user %s already exists with a different secret key and was left unchanged: rename one of the two users and import again", name)
 			return nil

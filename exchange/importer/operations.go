@@ -14,6 +14,7 @@ import (
 	"strings"
 	"time"
 
+	"holdfast/exchange/miniodisk"
 	"holdfast/internal/kind"
 	"holdfast/internal/plaintext"
 	"holdfast/internal/wait"
@@ -432,6 +433,9 @@ func (i *Importer) Status(ctx context.Context, source string) ([]Status, error) 
 			if m := moved[name]; m != nil {
 				s.BucketStates = append(s.BucketStates, *m)
 			}
+		}
+		if t := j.Takeover; t != nil && j.State == Switched && t.hasRunSince(miniodisk.Marks(ctx, i.cfg.Takeover.LocalDrives)) {
+			t.Waiting = t.minioRanError().Error()
 		}
 		s.SwitchMs = s.estimateSwitch()
 		out = append(out, s)

@@ -3,6 +3,7 @@ package importer
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"holdfast/bucket/notification"
@@ -163,6 +164,11 @@ func PlanVolume(ctx context.Context, volume *miniodisk.Volume, progress func(ver
 
 func (p *VolumePlan) addUsers(e *minioExport) {
 	p.Users, p.Groups, p.ServiceAccounts, p.Policies = len(e.users), len(e.groups), len(e.serviceAccounts), len(e.mappedPolicies())
+	p.Blockers = slices.Concat(p.Blockers, caseConflicts("users", sortedKeys(e.users)), caseConflicts("groups", sortedKeys(e.groups)))
+	for _, text := range caseConflicts("policies", sortedKeys(e.policies)) {
+		p.Notes = append(p.Notes, text+", which stops the takeover if tokens name policies")
+	}
+	p.Notes = append(p.Notes, "users and their policies are fully validated only at the start, which stops if one is invalid")
 	for _, name := range sortedKeys(e.mappedPolicies()) {
 		if e.policies[name] == nil {
 			continue

@@ -25,14 +25,26 @@ const denyAll = `{"Version":"2012-10-17","Statement":[{"Effect":"Deny","Action":
 
 func policyRef(name string) entryRef { return entryRef{Kind: entryPolicy, Name: name} }
 
-func (u *userImport) syncPolicies(ctx context.Context) error {
-	mapped := u.from.mappedPolicies()
+// servesTokens reports whether the tokens that named the source's policies, attached or not, will
+// name the imported policies.
+func (u *userImport) servesTokens() bool { return u.takeover && u.to.HasPolicyClaim() }
+
+// caseConflicts describes the names that MinIO distinguishes, but this cluster does not.
+func caseConflicts(plural string, names []string) (conflicts []string) {
 	spellings := map[string]string{}
-	for _, name := range sortedKeys(u.from.policies) {
-		if other := spellings[strings.ToLower(name)]; other != "" && u.takeover { // a token would get the wrong one
-			return fmt.Errorf("the names of the policies %s and %s differ only in case; rename one of them in MinIO", other, name)
+	for _, name := range names {
+		if other := spellings[strings.ToLower(name)]; other != "" {
+			conflicts = append(conflicts, fmt.Sprintf("the names of the %s %s and %s differ only in case", plural, other, name))
 		}
 		spellings[strings.ToLower(name)] = name
+	}
+	return conflicts
+}
+
+func (u *userImport) syncPolicies(ctx context.Context) error {
+	mapped := u.from.mappedPolicies()
+	if conflicts := caseConflicts("policies", sortedKeys(u.from.policies)); len(conflicts) > 0 && u.servesTokens() {
+		return fmt.Errorf("%s, so a token could lose a Deny statement; rename one of them in MinIO", conflicts[0])
 	}
 	for _, name := range sortedKeys(u.from.policies) {
 		if err := u.syncPolicy(ctx, name, mapped[name]); err != nil {
@@ -74,7 +86,7 @@ func (u *userImport) syncPolicy(ctx context.Context, name string, mapped bool) e
 		return nil
 	}
 	report := u.addNote
-	if mapped || u.takeover { // tokens can name any policy
+	if mapped || u.servesTokens() {
 		report = u.addBlocker
 	}
 	if err := u.to.ValidateMinIOPolicy(doc); err != nil {

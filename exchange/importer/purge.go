@@ -48,7 +48,10 @@ type BucketPurge struct {
 	Bytes  int64  `json:"bytes"`
 	Digest uint64 `json:"digest,string"` // see keyHistory.digest
 	// Deleting lists the keys that were checked, and whose files may be partly deleted.
-	Deleting []string `json:"deleting,omitempty"`
+	Deleting []CheckedKey `json:"deleting,omitempty"`
+	// Growth is the number of bytes converted less the number deleted, for the request at Requested.
+	Growth    int64     `json:"growth,omitempty"`
+	Requested time.Time `json:"requested"`
 
 	Round      int       `json:"round"`
 	After      string    `json:"after,omitempty"` // all keys up to and including this one were checked
@@ -56,8 +59,23 @@ type BucketPurge struct {
 	Kept       int64     `json:"kept"`               // keys that did not pass the check
 	Retry      bool      `json:"retry,omitempty"`    // some of them may pass later
 	Failures   []Failure `json:"failures,omitempty"` // a sample of them
-	Stale      int64     `json:"stale,omitempty"`    // keys that MinIO had deleted, but not on every drive
+	Stale      int64     `json:"stale,omitempty"`    // keys that were deleted, but not on every drive
 	Ended      time.Time `json:"ended,omitzero"`
+}
+
+// CheckedKey is a key whose files may be deleted.
+type CheckedKey struct {
+	Key    string `json:"key"`
+	Bytes  int64  `json:"bytes"`
+	Digest uint64 `json:"digest,string"`
+}
+
+// growthSince returns Growth if it belongs to the given purge.
+func (p *BucketPurge) growthSince(purge *Purge) int64 {
+	if p == nil || !p.Requested.Equal(purge.Requested) {
+		return 0
+	}
+	return p.Growth
 }
 
 func (p *BucketPurge) isComplete() bool { return p != nil && !p.Ended.IsZero() && p.Kept+p.Stale == 0 }
@@ -103,12 +121,17 @@ func (r *jobRunner) purge(ctx context.Context) error {
 		return err
 	}
 	var retry, progressed bool
-	var keptTwice int64
+	var growth int64
+	for _, s := range states {
+		growth += s.Purge.growthSince(job.Takeover.Purge)
+	}
 	for _, name := range job.Buckets {
 		state := cmp.Or(states[name], &BucketState{Source: job.Source, Bucket: name})
-		if failed := r.purgeBucket(ctx, job, state, &keptTwice); failed != nil {
+		growth -= state.Purge.growthSince(job.Takeover.Purge)
+		if failed := r.purgeBucket(ctx, job, state, growth); failed != nil {
 			err = cmp.Or(err, fmt.Errorf("bucket %s: %w", name, failed))
 		}
+		growth += state.Purge.Growth
 		retry, progressed = retry || state.Purge.Retry, progressed || state.Purge.Progressed
 	}
 	if err != nil {
@@ -181,7 +204,7 @@ type purger struct {
 	// recovered is set if versions may be missing locally because metadata was lost.
 	recovered   bool
 	compareOnce func() error // calls compareWithScan
-	keptTwice   *int64       // bytes that this round has converted but could not purge
+	otherGrowth int64        // the Growth of all other buckets
 
 	batch            []purgeCandidate
 	bytes, nameBytes int64
@@ -195,9 +218,10 @@ type purgeCandidate struct {
 	result    error
 }
 
-func (r *jobRunner) purgeBucket(ctx context.Context, job *Job, state *BucketState, keptTwice *int64) error {
+func (r *jobRunner) purgeBucket(ctx context.Context, job *Job, state *BucketState, otherGrowth int64) error {
 	if old := cmp.Or(state.Purge, &BucketPurge{}); old.Round != job.Takeover.Purge.Round {
-		state.Purge = &BucketPurge{Keys: old.Keys, Bytes: old.Bytes, Digest: old.Digest, Deleting: old.Deleting, Round: job.Takeover.Purge.Round}
+		state.Purge = &BucketPurge{Keys: old.Keys, Bytes: old.Bytes, Digest: old.Digest, Deleting: old.Deleting, Round: job.Takeover.Purge.Round,
+			Growth: old.growthSince(job.Takeover.Purge), Requested: job.Takeover.Purge.Requested}
 	} else if !old.Ended.IsZero() {
 		return nil
 	}
@@ -209,7 +233,7 @@ func (r *jobRunner) purgeBucket(ctx context.Context, job *Job, state *BucketStat
 		return err
 	}
 	p := &purger{copier: c, i: r.i, job: job, state: state, local: localLister{engine: c.to, bucket: c.bucket, after: state.Purge.After}}
-	p.keptTwice, p.compareOnce = keptTwice, sync.OnceValue(func() error { return p.compareWithScan(ctx) })
+	p.otherGrowth, p.compareOnce = otherGrowth, sync.OnceValue(func() error { return p.compareWithScan(ctx) })
 	if err := p.resumeDeletion(ctx); err != nil {
 		return err
 	}
@@ -238,7 +262,7 @@ func (p *purger) resumeDeletion(ctx context.Context) error {
 	if recovered, err := p.i.cfg.Takeover.RecoveredSince(ctx, p.job.Started); err != nil {
 		return err
 	} else if recovered {
-		*s, p.local.after = BucketPurge{Keys: s.Keys, Bytes: s.Bytes, Round: s.Round}, ""
+		*s, p.local.after = BucketPurge{Keys: s.Keys, Bytes: s.Bytes, Round: s.Round, Growth: s.Growth, Requested: s.Requested}, ""
 	}
 	return p.deleteFiles(ctx)
 }
@@ -285,9 +309,7 @@ func (p *purger) flush(ctx context.Context) (err error) {
 		return err
 	}
 	for n := range p.batch {
-		if p.state.Purge.record(&p.batch[n]); p.batch[n].result != nil {
-			*p.keptTwice += p.batch[n].converted
-		}
+		p.state.Purge.record(&p.batch[n])
 		jobs.Advance(ctx, len(p.batch[n].versions))
 	}
 	p.batch, p.bytes, p.nameBytes = nil, 0, 0
@@ -299,6 +321,7 @@ func (p *purger) flush(ctx context.Context) (err error) {
 }
 
 func (p *BucketPurge) record(k *purgeCandidate) {
+	p.Growth += k.converted
 	if utf8.ValidString(k.key) { // JSON would change any other key
 		p.After = k.key
 	}
@@ -309,8 +332,7 @@ func (p *BucketPurge) record(k *purgeCandidate) {
 	case len(k.versions) == 0:
 		p.Stale++
 	default:
-		p.Keys, p.Bytes, p.Progressed, p.Deleting = p.Keys+1, p.Bytes+k.bytes, true, append(p.Deleting, k.key)
-		p.Digest += k.digest()
+		p.Deleting = append(p.Deleting, CheckedKey{k.key, k.bytes, k.digest()})
 	}
 }
 
@@ -330,9 +352,9 @@ func (p *purger) deleteFiles(ctx context.Context) error {
 	results := make([]error, len(s.Deleting))
 	deletions, ctx := errgroup.WithContext(ctx)
 	deletions.SetLimit(p.job.Parallel)
-	for n, key := range s.Deleting {
+	for n, k := range s.Deleting {
 		deletions.Go(func() error {
-			if results[n] = p.from.drives.volume.RemoveKey(ctx, p.bucket, key); errors.Is(results[n], miniodisk.ErrUnavailable) {
+			if results[n] = p.from.drives.volume.RemoveKey(ctx, p.bucket, k.Key); errors.Is(results[n], miniodisk.ErrUnavailable) {
 				return results[n]
 			}
 			return ctx.Err()
@@ -341,11 +363,16 @@ func (p *purger) deleteFiles(ctx context.Context) error {
 	if err := deletions.Wait(); err != nil {
 		return err
 	}
-	for n, err := range results {
-		if err != nil {
-			s.Keys--
-			s.keep(s.Deleting[n], err)
+	for n, k := range s.Deleting {
+		if results[n] != nil {
+			s.keep(k.Key, results[n])
+			continue
 		}
+		s.Keys++
+		s.Bytes += k.Bytes
+		s.Growth -= k.Bytes
+		s.Digest += k.Digest
+		s.Progressed = true
 	}
 	s.Deleting = nil
 	return nil

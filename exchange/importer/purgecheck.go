@@ -23,7 +23,7 @@ import (
 // Reasons for keeping the files of a key.
 var (
 	errSkippedKey     = errors.New("the scan skipped this key")
-	errUnknownVersion = errors.New("this cluster lacks the version, and cannot prove that a client deleted it")
+	errUnknownVersion = errors.New("this cluster lacks the version, and cannot prove that a client deleted it; if you do not need it, delete its files from each drive")
 	errCopyDiffers    = errors.New("the converted data differs from MinIO's")
 )
 
@@ -113,10 +113,10 @@ func (p *purger) compareWithScan(ctx context.Context) error {
 	return err
 }
 
-// convert converts a stub. It may use all free space, since the purge releases as much, unless this
-// round has already had to keep both copies of too much data.
+// convert converts a stub. It may use all free space, since the purge releases as much, unless the
+// purge has already converted much more than it could delete.
 func (p *purger) convert(ctx context.Context, k *purgeCandidate, v *version) error {
-	if *p.keptTwice >= maxBatchBytes {
+	if p.otherGrowth+p.state.Purge.Growth >= maxBatchBytes {
 		if !p.from.space.reserve(v.Size) {
 			return errNoRoom
 		}

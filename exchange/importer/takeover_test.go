@@ -262,6 +262,7 @@ func TestPurgeNeedsForceAfterMinIOHasRun(t *testing.T) {
 	if _, err := x.i.Purge(t.Context(), importer.TakeoverSource); err == nil {
 		t.Error("the purge started although MinIO has run")
 	}
+	x.await("the reason", func(s *importer.Status) bool { return strings.Contains(s.Takeover.Waiting, "MinIO has run") })
 	x.force("MinIO has run")
 	x.purge()
 }
@@ -279,14 +280,17 @@ func TestPurgeKeepsFilesThatArrivedAfterScan(t *testing.T) {
 func TestPurgeContinuesAfterUndeletableKey(t *testing.T) {
 	x := startTakeover(t, convertibleVolume(t, miniotest.Single))
 	x.failsRemovals.Store(new(fs.ErrPermission))
+	must(t, x.RemoveObject(t.Context(), "plain", "small", minio.RemoveObjectOptions{}))
 	x.purge("plain/small", "vault/small")
+	x.failsRemovals.Store(nil)
+	x.purge()
 }
 
 func TestPurgeStopsConvertingIfItFreesNothing(t *testing.T) {
 	v := convertibleVolume(t, miniotest.Single)
 	parts := v.Versions[slices.IndexFunc(v.Versions, func(o miniotest.Version) bool { return o.Bucket == "plain" && o.Key == "parts" })]
 	from := filepath.Join(v.Drives[0], "plain", "parts")
-	for n := range 160 << 20 / parts.Size {
+	for n := range 64 << 20 / parts.Size {
 		must(t, os.CopyFS(fmt.Sprint(from, n), os.DirFS(from)))
 	}
 	x := startTakeover(t, v)
