@@ -32,7 +32,7 @@ func (f *serverFlags) reportTakeover(cmd *cobra.Command, loadErr error) error {
 	} else if len(v.Dirs) == 0 {
 		return errors.Join(errors.New("--dry-run found no MinIO data (.minio.sys) to take over; check the paths and the mounts"), loadErr)
 	} else if !v.IsNew {
-		return errors.Join(errors.New(`the takeover of these drives has already started; run "holdfast admin import status minio"`), loadErr)
+		return errors.Join(errors.New(`the takeover of these drives has already started; start the server without --dry-run to continue`), loadErr)
 	}
 	volume, err := v.Open(ctx)
 	if err == nil && v.NeedsSettings {

@@ -59,7 +59,8 @@ func (f *serverFlags) reportSpace(ctx context.Context, r *takeoverReport, volume
 	}
 	drives := max(f.minio.TotalDrives, len(f.minio.Volume.Dirs))
 	fmt.Fprintf(r.out, "\nMinIO's scheme is %s, which tolerates the loss of %s per erasure set.\n", before, display.Plural(before.M, "drive"))
-	fmt.Fprintf(r.out, "Holdfast's scheme will be %s, which tolerates the loss of %s in total.\n\n", after, display.Plural(after.M, "drive"))
+	fmt.Fprintf(r.out, "Holdfast's scheme will be %s, whose shards survive the loss of %s in total.\n"+
+		"Its metadata and writes need a quorum, so it may tolerate fewer; \"holdfast admin status\" will show how many.\n\n", after, display.Plural(after.M, "drive"))
 	if after.M < before.M {
 		r.notes = append(r.notes, fmt.Sprintf("converted data has less parity than in MinIO; to keep the parity, set HOLDFAST_SCHEME=%s before the first start", before))
 	}

@@ -60,7 +60,7 @@ func compareVolume(t *testing.T, v *Volume, want []miniotest.Version, parity Par
 
 func compareHeaders(t *testing.T, v *Version, w miniotest.Version) {
 	got := v.Header.Clone()
-	got.Del("X-Amz-Checksum-Type") // these releases do not return it
+	got.Del("X-Amz-Checksum-Type")               // these releases do not return it
 	if v.Multipart && len(v.source.files) == 5 { // the release that wrote Pools omits this checksum
 		got.Del("X-Amz-Checksum-Crc32")
 	}
