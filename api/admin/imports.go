@@ -107,9 +107,8 @@ var AddImportSource = declare("POST imports/sources/add", policy.AdminImportBuck
 		return c.cfg.Imports.AddSource(ctx, importer.Source{Name: r.Source, URL: r.URL, Region: r.Region, CA: r.CA, AccessKey: r.AccessKey}, r.SecretKey)
 	})
 
-// AddImportDrives saves the drives of a stopped MinIO as a source. Only root may call it, because
-// it reads the nodes' file systems.
-var AddImportDrives = declare("POST imports/sources/add-drives", "", func(ctx context.Context, c *call, r ImportDrives) (*importer.Source, error) {
+// AddImportDrives saves the drives of a stopped MinIO as a source. The body holds its master key.
+var AddImportDrives = declare("POST imports/sources/add-drives", policy.AdminImportBuckets, func(ctx context.Context, c *call, r ImportDrives) (*importer.Source, error) {
 	return c.cfg.Imports.AddSource(ctx, importer.Source{Name: r.Source, Drives: r.Drives}, r.MasterKey)
 })
 
