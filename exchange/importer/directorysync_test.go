@@ -23,7 +23,7 @@ func directoryExport(d *ldaptest.Server) (files map[string]string, team string) 
 	ann, bob, carl := d.AddUser("ann"), d.AddUser("bob"), d.AddUser("carl")
 	team = d.AddGroup("Team", ann)
 	key := func(name, typed, dn, groups string) string {
-		return `"` + name + `":{"parent":"` + dn + `","secretKey":"secret-123","status":"on","groups":[` + groups + `],"claims":{"ldapUser":"` + dn + `","ldapUsername":"` + typed + `"}}`
+		return `"` + name + `":{"expiration":"1970-01-01T00:00:00Z","parent":"` + dn + `","secretKey":"secret-123","status":"on","groups":[` + groups + `],"claims":{"ldapUser":"` + dn + `","ldapUsername":"` + typed + `"}}`
 	}
 	return map[string]string{
 		"policies.json": `{"read":` + photosPolicy(`"s3:GetObject"`) + `,"deny":` + denyPhotos + `,"named":` +

@@ -56,7 +56,7 @@ func TestImportAddsNoRootKeys(t *testing.T) {
 // unusable, as they are in MinIO.
 func TestImportDisablesKeysOfDisabledUsers(t *testing.T) {
 	to, files := newStore(t), sampleExport()
-	files["svcaccts.json"] = `{"SERVICE4":{"parent":"bob","accessKey":"SERVICE4","secretKey":"secret-of-service4","status":"on","sessionPolicy":null}}`
+	files["svcaccts.json"] = `{"SERVICE4":{"expiration":"1970-01-01T00:00:00Z","parent":"bob","accessKey":"SERVICE4","secretKey":"secret-of-service4","status":"on","sessionPolicy":null}}`
 	_, notes := importUsersFrom(t, to, files, "")
 	keys, err := to.Access.Keys(t.Context(), to.Access.FirstAccount().ID, "bob")
 	must(t, err)

@@ -79,6 +79,9 @@ func (u *userImport) convertServiceAccount(name string) *sourceKey {
 		key.Disabled = true
 		u.addNote("access key %s is inactive because its user %s is disabled at the source", name, account.Parent)
 	}
+	if account.Expiration == nil { // later releases export the year 1970 for a key that never expires
+		u.addBlocker("access key %s never expires here, because this MinIO release does not export expirations: check it in MinIO, or import from the drives", name)
+	}
 	if account.isDirectoryAccount() {
 		u.convertDirectoryAccount(key, &account)
 	}

@@ -72,3 +72,14 @@ func TestTakeoverKeepsRestrictionsOfUnattachedPolicies(t *testing.T) {
 		}
 	}
 }
+
+func TestUnknownExpirationBlocksSwitch(t *testing.T) {
+	t.Parallel()
+	u := newUserTrial(t)
+	u.edit("svcaccts.json", `"expiration":"1970-01-01T00:00:00Z",`, ``)
+	result, err := u.importer.ImportUsers(t.Context(), "old", "")
+	must(t, err)
+	if len(result.Blockers) != 1 || !strings.Contains(result.Blockers[0], "svc never expires") {
+		t.Errorf("blockers: %q", result.Blockers)
+	}
+}

@@ -32,7 +32,7 @@ func newUserTrial(t *testing.T) *userTrial {
 		"policies.json":       `{"photos":` + photosPolicy(`"s3:GetObject","s3:PutObject"`) + `,"read":` + photosPolicy(`"s3:GetObject"`) + `}`,
 		"users.json":          `{"ann":{"secretKey":"secret-123","status":"enabled"},"bob":{"secretKey":"secret-123","status":"enabled"}}`,
 		"groups.json":         `{"team":{"status":"enabled","members":["bob"]}}`,
-		"svcaccts.json":       `{"svc":{"parent":"ann","secretKey":"secret-123","status":"on"}}`,
+		"svcaccts.json":       `{"svc":{"expiration":"1970-01-01T00:00:00Z","parent":"ann","secretKey":"secret-123","status":"on"}}`,
 		"user_mappings.json":  `{"ann":{"policy":"photos"}}`,
 		"group_mappings.json": `{"team":{"policy":"read"}}`,
 	}}
@@ -105,7 +105,7 @@ func TestRepeatedImportFollowsSource(t *testing.T) {
 		{"invalid denial added", "policies.json", `"Statement":[`, `"Statement":[` + deny, "bob"},
 		{"service account removed", "svcaccts.json", `"svc"`, `"other"`, "ann bob"},
 		{"service account disabled", "svcaccts.json", `"on"`, `"off"`, "ann bob"},
-		{"service account expired", "svcaccts.json", `"on"`, `"on","expiration":"2020-01-01T00:00:00Z"`, "ann bob"},
+		{"service account expired", "svcaccts.json", `1970`, `2020`, "ann bob"},
 		{"service account restricted", "svcaccts.json", `"on"`, `"on","sessionPolicy":` + photosPolicy(`"s3:PutObject"`), "ann bob"},
 		{"service account moved", "svcaccts.json", `"ann"`, `"bob"`, "ann bob svc"},
 		{"member removed", "groups.json", `["bob"]`, `[]`, "ann svc"},
