@@ -71,7 +71,7 @@ var plantedBugs = []plantedBug{
 	{"access log contains a signature", "bucket/logging/record.go", "redact.Text(r.URI)", "r.URI", "./bucket/logging", "TestLinesRedactSecrets"},
 	{"signature is not compared", "identity/sigv4/key.go", "ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) == 1", "ok := subtle.ConstantTimeCompare(c.prev[:], a.signature[:]) >= 0", "./identity/sigv4", "Attack|TestDocumented.*Signature|TestSignMatchesAWSSigner|TestUnknownKeyIsRejected"},
 	{"copy source is not authorized", "api/s3/authz/evaluation.go", "if err := e.checkObject(ctx, requirement, &src.Bucket, src.Key, input, e.Source); err != nil {", "if err := error(nil); err != nil {", "./api/s3", "TestAttack_A6_CopyRequiresSourcePermission"},
-	{"a moved SSE-C replica opens", "object/binding.go", "Verify(stored, b); err != nil", "Verify(stored, b); false", "./exchange/replicator", "TestMovedReplicaEnvelopeDoesNotOpen"},
+	{"a moved SSE-C replica opens", "seal/binding.go", "k.Verify(e, b); err != nil", "k.Verify(e, b); false", "./exchange/replicator", "TestMovedReplicaEnvelopeDoesNotOpen"},
 	{"a replication status hides a key rotation", "meta/fsm/replication.go", "late := c.IfRewrappedMs != nil &&", "late := false &&", "./exchange/replicator", "TestRotationDuringFirstTransfer"},
 	{"replication source can use a presigned URL", "api/s3/replicationsource.go", "if c.identity.Presigned || ", "if ", "./exchange/replicator", "TestOnlySourcesCanWriteReplicas"},
 	{"replication source can write to any bucket", "api/s3/replicationsource.go", "err != nil || !c.sourceCluster.CanReplicateTo(b.Name, b.Owner)", "err != nil || b.Name == \"\"", "./exchange/replicator", "TestOnlySourcesCanWriteReplicas"},
