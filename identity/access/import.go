@@ -382,7 +382,9 @@ func (j *importJob) importKey(c *changeSet, x *exportedKey) (importOutcome, erro
 	if owner := c.snap.byID[user]; owner != nil && owner.LDAP != nil {
 		d.DirectoryKey = DirectoryKey{Username: x.Username, UUID: x.UUID, NoAdmin: true}
 	}
-	c.snap.pauseIfUserDisabled(&d)
+	if owner := c.snap.byID[user]; owner != nil && owner.UserDisabled { // the other keys may not have been imported yet
+		c.snap.pauseIfUserDisabled(&d)
+	}
 	old, exists := c.snap.tables[tableKeys].docs[x.AccessKey]
 	have, _ := old.value.(*Key)
 	if x.AccessKey == j.store.cfg.Root.User || exists && (have == nil || have.Account != x.Account || have.User != user) {

@@ -191,11 +191,21 @@ func (c *changeSet) deleteKey(accessKey string) {
 // pauseIfUserDisabled disables an active key of a disabled user until the user is enabled, and
 // reports whether it did.
 func (s *snapshot) pauseIfUserDisabled(d *keyDoc) bool {
-	if e := s.byID[d.User]; e == nil || !e.UserDisabled || d.Disabled {
+	if e := s.byID[d.User]; e == nil || d.Disabled || !s.isUserDisabled(e) {
 		return false
 	}
 	d.Disabled, d.Paused = true, true
 	return true
+}
+
+// isUserDisabled also recognizes a user whom a release before 0.6.0 has disabled. Such a user has
+// paused keys and no active key.
+func (s *snapshot) isUserDisabled(e *Entity) bool {
+	if e.UserDisabled || e.LDAP != nil { // SetUserActive cannot enable a directory user
+		return e.UserDisabled
+	}
+	keys := s.accessKeys(e.Account, e.ID)
+	return slices.ContainsFunc(keys, func(k *Key) bool { return k.Paused }) && !slices.ContainsFunc(keys, func(k *Key) bool { return k.Active })
 }
 
 func errUserDisabled(user string) error {
