@@ -21,7 +21,9 @@ type countingGroup struct {
 
 func (c *countingGroup) Query(ctx context.Context, group uint32, q *metapb.Query) (*metapb.Answer, error) {
 	a, err := c.Group.Query(ctx, group, q)
-	c.read.Add(int64(len(a.GetDocuments())))
+	if q.GetListDocuments().GetCollection() != changesCollection { // every poll reads the marker
+		c.read.Add(int64(len(a.GetDocuments())))
+	}
 	return a, err
 }
 
@@ -127,14 +129,23 @@ func TestAttachmentCountsAreCached(t *testing.T) {
 
 // Both histories have used the same revisions for different changes.
 func TestCacheFollowsAnotherHistory(t *testing.T) {
-	losing, winning := newFixture(t), newFixture(t)
-	s, other := losing.newStore(t), winning.newStore(t)
-	old := losing.createUser(t, s, s.FirstAccount().ID, "ann")
-	winning.createUser(t, other, other.FirstAccount().ID, "ann")
-	want := must[[]*Key](t)(other.Keys(t.Context(), other.FirstAccount().ID, "ann"))[0]
-	losing.groups.SwitchHistory(winning.groups)
-	n := must[*snapshot](t)(s.freshSnapshot(t.Context()))
-	if _, ok := n.tables[tableKeys].docs[old.AccessKey]; ok || n.byID[want.User] == nil {
-		t.Errorf("has the key of the losing history: %t; has the user of the winning history: %t", ok, n.byID[want.User] != nil)
+	for _, c := range []struct{ sameTerm, laterChange bool }{{false, false}, {true, false}, {true, true}} {
+		losing, winning := newFixture(t), newFixture(t)
+		s, other := losing.newStore(t), winning.newStore(t)
+		old := losing.createUser(t, s, s.FirstAccount().ID, "ann")
+		winning.createUser(t, other, other.FirstAccount().ID, "ann")
+		want := must[[]*Key](t)(other.Keys(t.Context(), other.FirstAccount().ID, "ann"))[0]
+		if c.laterChange {
+			must[*Entity](t)(other.Create(t.Context(), Entity{Kind: Group, Account: want.Account, Name: "staff"}))
+		}
+		if c.sameTerm {
+			losing.groups.ForkTerm(winning.groups)
+		} else {
+			losing.groups.SwitchHistory(winning.groups)
+		}
+		n := must[*snapshot](t)(s.freshSnapshot(t.Context()))
+		if _, ok := n.tables[tableKeys].docs[old.AccessKey]; ok || n.byID[want.User] == nil {
+			t.Errorf("%+v: has the key of the losing history: %t; has the user of the winning history: %t", c, ok, n.byID[want.User] != nil)
+		}
 	}
 }

@@ -31,7 +31,9 @@ import (
 //	access               "changed"                        marker, see below
 //
 // The marker is rewritten with every change to any of these collections except key-usage
-// and ldap.
+// and ldap. It holds an 8-byte tag for each of the first nine collections, in the order above. A
+// change gives the affected collections new random tags. Releases before 0.6.0 write one byte, and
+// ignore the value.
 const (
 	tableAccounts = iota
 	tableEmails

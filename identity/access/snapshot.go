@@ -58,6 +58,7 @@ func (t table) namesInAccount(account string) []string {
 type snapshot struct {
 	changeRevision uint64 // revision of changesCollection
 	term           uint64 // term of the system group in which the tables were read
+	tags           tableTags
 	tables         [numTables]table
 
 	accounts           map[string]*Account // by ID and by canonical ID

@@ -154,19 +154,20 @@ func (s *Store) refresh(ctx context.Context) error {
 		return nil
 	}
 	at := s.cfg.Now()
-	a, err := s.listDocuments(ctx, &metapb.ListDocuments{Collection: changesCollection})
+	a, err := s.listDocuments(ctx, &metapb.ListDocuments{Collection: changesCollection, Limit: 1})
 	if err != nil {
 		return err
 	}
-	if old != nil && a.Revision == old.changeRevision && a.Term == old.term {
+	tags := parseTableTags(a)
+	if old != nil && a.Revision == old.changeRevision && a.Term == old.term && tags == old.tags {
 		s.state.Store(&timedSnapshot{old.snapshot, at})
 		return nil
 	}
-	n := &snapshot{changeRevision: a.Revision, term: a.Term}
+	n := &snapshot{changeRevision: a.Revision, term: a.Term, tags: tags}
 	for t := range n.tables {
 		var known table
 		if old != nil {
-			if known = old.tables[t]; a.Term != old.term {
+			if known = old.tables[t]; a.Term != old.term || tags[t] != old.tags[t] {
 				known.revision = 0 // another history can have used the same revisions
 			}
 		}
@@ -224,7 +225,7 @@ func (s *Store) readTable(ctx context.Context, tableIndex int, cached table) (ta
 // applyToSnapshot applies changes to a copy of base and makes the result the current snapshot. This
 // avoids rereading the tables after a write. The caller must ensure that no other write was
 // committed since base was read.
-func (s *Store) applyToSnapshot(ctx context.Context, base *snapshot, changes []*metapb.DocumentChange, revision uint64, validAt time.Time) error {
+func (s *Store) applyToSnapshot(ctx context.Context, base *snapshot, changes []*metapb.DocumentChange, tags tableTags, revision uint64, validAt time.Time) error {
 	done, err := acquireLock(ctx, s.refreshLock)
 	if err != nil {
 		return err
@@ -233,7 +234,7 @@ func (s *Store) applyToSnapshot(ctx context.Context, base *snapshot, changes []*
 	if s.state.Load().changeRevision >= revision { // a concurrent refresh already saw this write
 		return nil
 	}
-	next := &snapshot{changeRevision: revision, term: base.term, tables: base.tables}
+	next := &snapshot{changeRevision: revision, term: base.term, tags: tags, tables: base.tables}
 	for t := range next.tables {
 		var own []*metapb.DocumentChange
 		for _, c := range changes {
@@ -319,12 +320,17 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 				return err
 			}
 		}
-		marker := &metapb.DocumentChange{Collection: changesCollection, Name: changesName, Value: []byte{1}}
 		// Make the first attempt conditional on all IAM data being unchanged. If it succeeds, the
 		// new snapshot can be computed without reading the tables again. Retries stay conditional
 		// for a non-root caller or if there is a precondition, because the checks above depend on
 		// documents outside the change set.
 		optimistic := try == 0 || !who.root || who.precondition != nil
+		var tags tableTags // an unconditional write must not restore outdated tags
+		if optimistic {
+			tags = n.tags
+		}
+		tags = tags.renewed(e.changes)
+		marker := tags.marker()
 		if optimistic {
 			marker.IfRevision, marker.IfAbsent = n.changeRevision, n.changeRevision == 0
 		}
@@ -340,7 +346,7 @@ func (s *Store) transact(ctx context.Context, build func(e *changeSet) error) er
 		// Make the write visible on this node immediately. If that fails, mark the snapshot as
 		// stale, so that it is not used until a refresh succeeds.
 		if optimistic {
-			err = s.applyToSnapshot(ctx, n, e.changes, revision, at)
+			err = s.applyToSnapshot(ctx, n, e.changes, tags, revision, at)
 		} else {
 			err = s.refresh(ctx)
 		}

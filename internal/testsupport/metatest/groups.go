@@ -74,6 +74,13 @@ func (g *Groups) SwitchHistory(other *Groups) {
 	g.stores, g.index, g.term = other.stores, other.index, g.term+1
 }
 
+// ForkTerm is like SwitchHistory, but keeps the term, as a restored snapshot of a leader's memory does.
+func (g *Groups) ForkTerm(other *Groups) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.stores, g.index = other.stores, other.index
+}
+
 // Groups returns the number of object groups.
 func (g *Groups) Groups() uint32 { return uint32(len(g.stores) - 1) }
 
