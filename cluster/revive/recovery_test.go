@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,9 +19,13 @@ import (
 )
 
 // failingFlush simulates a drive that cannot store a forced quorum.
-type failingFlush struct{ fakeGroups }
+type failingFlush struct {
+	fakeGroups
+	last atomic.Pointer[replica.RestoreRequest]
+}
 
-func (*failingFlush) Restore(context.Context, replica.RestoreRequest) error {
+func (f *failingFlush) Restore(_ context.Context, request replica.RestoreRequest) error {
+	f.last.Store(&request)
 	return kind.New(kind.Unavailable, "flush failed")
 }
 
@@ -35,6 +40,25 @@ func TestFailedRecoveryEndsAndReportsCause(t *testing.T) {
 		time.Sleep(2 * reviveTimeout)
 		if l, _ := r.FindLosses(t.Context()); l.Restoring || !strings.Contains(l.RestoreError, "flush failed") {
 			t.Errorf("FindLosses = %+v", l)
+		}
+	})
+}
+
+// Another group was recovered while the clock was a year ahead. Only its leader reports that.
+func TestRecoveryIsLaterThanOneWithWrongClock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a, f, future := id.Drive{1}, &failingFlush{}, time.Now().AddDate(1, 0, 0)
+		f.status.Groups = []raftgroup.GroupStatus{
+			{Replicas: []raftgroup.ReplicaStatus{{Drive: a, RaftID: 1, Voters: []id.Drive{a, {8}, {9}}}}},
+			{Group: 1, Leader: a, Recoveries: []history.Recovery{{ID: "earlier", Time: future}}},
+		}
+		r := New(Config{Groups: f, View: func() *cluster.View { return &cluster.View{} }, Logger: slog.New(slog.DiscardHandler)})
+		if _, err := r.Revive(t.Context(), r.assessGroups(t.Context()).Code); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(2 * reviveTimeout)
+		if got := f.last.Load().Recovery.Time; !got.After(future) {
+			t.Errorf("time of the recovery = %v, want a time after %v", got, future)
 		}
 	})
 }
