@@ -70,6 +70,11 @@ const (
 	// notification, this interval limits how long its layout stays stale. Each read costs one round
 	// of Raft heartbeats.
 	watchInterval = 5 * time.Second
+	// rereadInterval is how often the layout is read even if its version and term are unchanged. A
+	// restored memory snapshot can reuse both.
+	rereadInterval = time.Minute
+	// maxLayoutWait is the timeout of WaitLayout.
+	maxLayoutWait = 2 * time.Minute
 	// pollInterval is the time between polls of a node. It is longer in clusters of more than 100
 	// nodes; see maxPollsPerSecond.
 	pollInterval = 2 * time.Second
@@ -233,8 +238,9 @@ func (d *Directory) NotifyLayoutChanged() {
 }
 
 // WaitLayout blocks until the View contains the cluster record and its layout has reached the given
-// version.
+// version. It fails after maxLayoutWait.
 func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
+	timeout := time.After(maxLayoutWait)
 	for {
 		s := d.latest.Load()
 		if !s.view.Cluster.IsZero() && s.view.Version >= version {
@@ -242,6 +248,8 @@ func (d *Directory) WaitLayout(ctx context.Context, version uint64) error {
 		}
 		select {
 		case <-s.changed:
+		case <-timeout:
+			return kind.New(kind.Timeout, "cannot read version %d of the cluster layout within %v; check that all drives are online, and try again", version, maxLayoutWait)
 		case <-ctx.Done():
 			return ctx.Err()
 		}

@@ -317,10 +317,10 @@ func TestLayoutChangeIsSeenWithinInterval(t *testing.T) {
 		}
 		r.group.setDown(true)
 		set(metapb.Drive_DRAINING)
-		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 		defer cancel()
-		if err := r.WaitLayout(ctx, r.group.index); err == nil {
-			t.Error("WaitLayout succeeded while the system group was down")
+		if err := r.WaitLayout(ctx, r.group.index); err == nil || ctx.Err() != nil {
+			t.Errorf("WaitLayout = %v while the system group was down, want its own timeout", err)
 		}
 		r.group.setDown(false)
 		waitFor(t, 5100*time.Millisecond, "the state is seen", func() bool { return r.driveView(t, "drive-b").State == metapb.Drive_DRAINING })

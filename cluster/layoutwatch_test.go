@@ -29,5 +29,10 @@ func TestLayoutFollowsAnotherHistory(t *testing.T) {
 		if n := len(layouts); n != 1 || (<-layouts).Drives[0].Path != "winning" {
 			t.Errorf("received %d more layouts, want one with the drive of the winning history", n)
 		}
+		g.ForkTerm(withDrive("forked"))
+		time.Sleep(100 * watchInterval)
+		if n := len(layouts); n != 1 || (<-layouts).Drives[0].Path != "forked" {
+			t.Errorf("received %d more layouts, want one with the drive of the forked term", n)
+		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"holdfast/cluster/gossip"
 	"holdfast/internal/id"
 	"holdfast/internal/wait"
@@ -320,7 +322,9 @@ func sameDrives(a, b []node.Status) bool {
 // watchLayout reads the layout and sends it on the layouts channel. It does so every watchInterval
 // and after each change notification.
 func (d *Directory) watchLayout(ctx context.Context, metadata Metadata, layouts chan<- *metapb.ClusterLayout) {
-	var known, term uint64
+	var last *metapb.ClusterLayout
+	var term uint64
+	var rereadAt time.Time
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -330,20 +334,26 @@ func (d *Directory) watchLayout(ctx context.Context, metadata Metadata, layouts 
 		case <-d.refreshLayout:
 		case <-timer.C:
 		}
+		var known uint64
+		if time.Now().Before(rereadAt) {
+			known = last.GetVersion()
+		}
 		inner, cancel := context.WithTimeout(ctx, watchTimeout)
 		a, err := metadata.Query(inner, meta.SystemGroup, &metapb.Query{Op: &metapb.Query_GetLayout{GetLayout: &metapb.GetLayout{KnownVersion: known}}})
 		cancel()
 		if err != nil {
 			d.cfg.Logger.Debug("cannot read the cluster layout", "error", err)
 		} else if l := a.GetLayout(); l != nil { // the version decreases if the system group is recovered
-			known, term = l.Version, a.Term
-			select {
-			case layouts <- l:
-			case <-ctx.Done():
-				return
+			if term, rereadAt = a.Term, time.Now().Add(rereadInterval); !proto.Equal(l, last) {
+				last = proto.CloneOf(l)
+				select {
+				case layouts <- l:
+				case <-ctx.Done():
+					return
+				}
 			}
 		} else if a.GetTerm() != term { // another history can have a different layout with the same version
-			known = 0
+			rereadAt = time.Time{}
 			wait.Signal(d.refreshLayout)
 		}
 		timer.Reset(wait.NextTick(watchInterval))
