@@ -113,7 +113,7 @@ func (c *copier) syncVersions(ctx context.Context, history keyHistory, local []o
 			err = c.syncExistingVersion(ctx, v, &local[at], result)
 		} else if i < next {
 			err = fmt.Errorf("source version %s not found in the local bucket", v.Name)
-		} else if err = c.copyVersion(ctx, v, after, result); err == nil {
+		} else if err = c.copyWithRetries(ctx, v, after, result); err == nil {
 			after = v.ID
 			result.versions++
 		}
@@ -130,11 +130,35 @@ func (c *copier) skipIfForced(ctx context.Context, err error, result *keyResult)
 	if err == nil {
 		return nil
 	}
-	if result.interrupted = c.from.isInterruption(ctx, err); result.interrupted || !c.force {
+	if result.interrupted = c.from.isInterruption(ctx, err) || c.force && isTemporary(err); result.interrupted || !c.force {
 		return err
 	}
 	result.err = cmp.Or(result.err, err)
 	return nil
+}
+
+// isTemporary reports whether err is an outage or a lack of space in this cluster. Such an error is no
+// reason to omit a version or a setting.
+func isTemporary(err error) bool {
+	switch kind.Of(err) {
+	case kind.Unavailable, kind.NotLeader, kind.Timeout, kind.Full:
+		return true
+	}
+	return false
+}
+
+// maxForcedAttempts is the number of incomplete downloads after which a forced switch skips a version.
+const maxForcedAttempts = 3
+
+// copyWithRetries calls copyVersion. A source aborts the download of a damaged version, which only a
+// retry can distinguish from a broken connection. Without force, the next pass is the retry.
+func (c *copier) copyWithRetries(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
+	for n, bytes := 1, result.bytes; ; n++ {
+		result.bytes = bytes
+		if err := c.copyVersion(ctx, v, prev, result); !c.force || n == maxForcedAttempts || !kind.Is(err, kind.IncompleteBody) {
+			return err
+		}
+	}
 }
 
 // syncExistingVersion may copy the data of a version whose local copy has none yet.

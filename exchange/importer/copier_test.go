@@ -9,16 +9,23 @@ import (
 	"time"
 
 	"holdfast/exchange/miniodisk"
+	"holdfast/internal/kind"
 	"holdfast/object"
 )
 
 // adoptionRecorder is an Engine that can only add versions.
 type adoptionRecorder struct {
 	Engine
-	adopted []*object.Adoption
+	adopted  []*object.Adoption
+	failures []error // the results of the next calls
 }
 
 func (r *adoptionRecorder) Adopt(_ context.Context, a *object.Adoption) error {
+	if len(r.failures) > 0 {
+		err := r.failures[0]
+		r.failures = r.failures[1:]
+		return err
+	}
 	r.adopted = append(r.adopted, a)
 	return nil
 }
@@ -51,6 +58,24 @@ func TestForcedSwitchCopiesVersionsAfterHiddenOne(t *testing.T) {
 	result := c.syncKey(t.Context(), history, imported)
 	if result.err == nil || len(to.adopted) != 1 || to.adopted[0].ID != local[3].Identity || to.adopted[0].After != local[2].Identity {
 		t.Errorf("adopted %+v with result %+v, want only version 3 and an error", to.adopted, result)
+	}
+}
+
+func TestForcedSwitchSkipsNoVersionAfterTemporaryFailure(t *testing.T) {
+	for _, test := range []struct {
+		kind              kind.Kind
+		failures, adopted int // without an adopted version, the pass must be interrupted
+	}{
+		{kind.Unavailable, 1, 0}, {kind.Timeout, 1, 0}, {kind.Full, 1, 0}, {kind.NotLeader, 1, 0},
+		{kind.IncompleteBody, 2, 2}, {kind.IncompleteBody, 3, 1}, {kind.KeyTooLong, 1, 1},
+	} {
+		history, _ := newMarkers(2)
+		to := &adoptionRecorder{failures: slices.Repeat([]error{kind.New(test.kind, "injected")}, test.failures)}
+		c := &copier{from: &remote{backend: &driveSource{}}, to: to, force: true, throttle: func(context.Context, int64) error { return nil }}
+		result := c.syncKey(t.Context(), history, nil)
+		if len(to.adopted) != test.adopted || result.interrupted != (test.adopted == 0) || (result.err == nil) != (test.adopted == 2) {
+			t.Errorf("%+v: adopted %d versions with result %+v", test, len(to.adopted), result)
+		}
 	}
 }
 

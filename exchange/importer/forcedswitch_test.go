@@ -1,6 +1,8 @@
 package importer_test
 
 import (
+	"context"
+	"io"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +13,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"holdfast/exchange/importer"
+	"holdfast/internal/kind"
 	"holdfast/internal/testsupport/slowtest"
 )
 
@@ -77,5 +80,47 @@ func TestForcedSwitchCopiesVersionsAfterDamagedOne(t *testing.T) {
 	}
 	if err := i.Finish(t.Context(), "old", importer.FinishOptions{}); err == nil || !strings.Contains(err.Error(), "lacks data for 1 ") {
 		t.Errorf("Finish = %v, want a report of the omitted version", err)
+	}
+}
+
+// quotaOutage is an Engine whose first SetQuota fails.
+type quotaOutage struct {
+	importer.Engine
+	failed atomic.Bool
+}
+
+func (e *quotaOutage) SetQuota(ctx context.Context, bucket string, bytes int64) error {
+	if !e.failed.Swap(true) {
+		return kind.New(kind.Unavailable, "no leader")
+	}
+	return e.Engine.SetQuota(ctx, bucket, bytes)
+}
+
+func TestSwitchRetriesSettingAfterLocalOutage(t *testing.T) {
+	slowtest.Integration(t)
+	t.Parallel()
+	for _, force := range []bool{false, true} {
+		from, to := newStore(t), newStore(t)
+		must(t, from.MakeBucket(t.Context(), "photos", minio.MakeBucketOptions{}))
+		from.intercept(func(w http.ResponseWriter, r *http.Request) {
+			if strings.HasSuffix(r.URL.Path, "/get-bucket-quota") {
+				_, _ = io.WriteString(w, `{"size":1000}`)
+			} else {
+				from.API.ServeHTTP(w, r)
+			}
+		})
+		leads := &fakeLeader{}
+		leads.Store(true)
+		i := to.startImporter(t, leads, func(c *importer.Config) { c.Engine = &quotaOutage{Engine: c.Engine} })
+		addSource(t, i, from)
+		_, err := i.Start(t.Context(), "old", nil, 0, 0)
+		must(t, err)
+		waitForStatus(t, i, "a pass", hasCompletedPasses(1))
+		_, err = i.Switch(t.Context(), "old", force, false)
+		must(t, err)
+		waitForStatus(t, i, "the switch", func(s *importer.Status) bool { return s.State == importer.Switched })
+		if u, err := to.Engine.Usage(t.Context(), "photos"); err != nil || u.Quota != 1000 {
+			t.Errorf("force = %t: quota = %d, %v; want 1000", force, u.Quota, err)
+		}
 	}
 }

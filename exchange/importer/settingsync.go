@@ -40,7 +40,7 @@ func (r *jobRunner) importFinalSettings(ctx context.Context, state *BucketState)
 // it records the setting as not imported and returns nil. If the error is transient, it returns the
 // error.
 func (s *BucketState) recordSettingError(ctx context.Context, name string, err error) error {
-	if err == nil || errors.Is(err, client.ErrUnavailable) || ctx.Err() != nil {
+	if err == nil || errors.Is(err, client.ErrUnavailable) || isTemporary(err) || ctx.Err() != nil {
 		return err
 	}
 	s.Settings = append(s.Settings, fmt.Sprintf("%s: %v", name, err))

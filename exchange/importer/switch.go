@@ -72,7 +72,7 @@ func (r *jobRunner) openBucket(ctx context.Context, state *BucketState) error {
 		return err
 	}
 	err = r.retryWhileUnavailable(ctx, state, func() error { return r.importFinalSettings(ctx, state) })
-	if job := r.currentJob(); err != nil && job.Force && job.Takeover == nil && ctx.Err() == nil {
+	if job := r.currentJob(); err != nil && job.Force && job.Takeover == nil && !isTemporary(err) && ctx.Err() == nil {
 		state.Settings, err = union(state.Settings, []string{fmt.Sprintf("lifecycle, notification, logging, replication or quota: %v", err)}), nil
 	}
 	if err != nil {
