@@ -144,8 +144,10 @@ class History:
         headers = {"x-amz-copy-source": (source if by_version and source.bucket not in (PLAIN, MANAGED, UNREAD) else source._replace(version="")).target(),
                    **customer_headers(old.customer, "x-amz-copy-source-"), **customer_headers(customer), **(headers or {})}
         name = self.track(source._replace(key=key), self.require("PUT", Name(source.bucket, key).target(), headers), Content(old.digest, customer))
-        if not self.admin.is_holdfast and read(self.server, name.target(), customer_headers(customer)) != old.digest:
-            self.unreadable.add(name)
+        if not self.admin.is_holdfast:  # while versioning is suspended, a copy onto itself can also damage its source
+            for version in {name, source}:
+                if read(self.server, version.target(), customer_headers(self.versions[version].customer)) != old.digest:
+                    self.unreadable.add(version)
 
     def random_headers(self) -> dict[str, str]:
         return {"x-amz-meta-serial": str(self.random.randrange(1000)), **dict(self.random.sample(sorted(HEADERS.items()), self.random.randrange(4)))}

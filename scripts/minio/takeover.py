@@ -431,6 +431,7 @@ def check_layout(options: argparse.Namespace, name: str) -> bool:
                     with contextlib.suppress(*CONNECTION_ERRORS):
                         (home / "status.json").write_text(json.dumps(test.history.server.import_status(), indent=1))
                     test.history.server.kill()
+                    options.keep.mkdir(parents=True, exist_ok=True)
                     run("cp", "--archive", "--one-file-system", "--no-target-directory", home, options.keep / f"{name}-{options.seed}")
                 break
     print(f"to repeat: PATH={os.path.dirname(options.minio)}:$PATH {sys.argv[0]} --seed {options.seed} --operations {options.operations} {name}", flush=True)
