@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/minio/minio-go/v7"
 
@@ -58,6 +59,7 @@ func testSortFolder(t *testing.T, s *testEnv, p *browsertest.Page) {
 	s.storeObjects(t, 205, func(n int) (string, string) { return fmt.Sprintf("days/day-%03d", n), strings.Repeat("x", n) })
 	openRoute(p, "objects/photos/days%2F", "days")
 	waitForFirstRow(p, "day-000")
+	time.Sleep(time.Second) // listings report whole seconds
 	s.storeObject(t, "days/day-202", "newest", "")
 	p.Click("Modified")
 	waitForFirstRow(p, "day-202")
