@@ -29,6 +29,9 @@ const (
 	// upgradeHold exceeds the pause of a plain RollingUpdate, which can be twice the chart's
 	// minReadySeconds.
 	upgradeHold = 75 * time.Second
+	// missedWrites is a number of large objects whose shards four nodes cannot rebuild within
+	// upgradeHold at the lowest repair rate.
+	missedWrites = 100
 )
 
 // installWithClient installs four pods of the current or the previous release, and starts a client.
@@ -154,9 +157,14 @@ func (r *release) testUpgrade(ctx context.Context) {
 	defer r.watchPods(ctx)()
 	before := r.podIDs(ctx)
 	r.slowRepair(ctx)
+	machines := r.query(ctx, storagePods+"--output jsonpath='{.items[*].spec.nodeName}'")
+	r.run(ctx, "kubectl cordon "+machines) // keeps the first pod down until it has missed enough writes
 	done := r.runAsync(ctx, helmUpgrade+" --set image=$IMAGE,updateStrategy=WhenSafe")
 	r.waitFor(ctx, "the first new pod", storagePods+`--output jsonpath='{.items[*].spec.containers[*].image}' | grep -F $IMAGE`)
-	r.run(ctx, "kubectl wait pods --selector app.kubernetes.io/name=holdfast --for=condition=Ready --timeout=5m")
+	for goal := r.client.acknowledged.Load() + missedWrites; r.client.acknowledged.Load() < goal && ctx.Err() == nil; {
+		time.Sleep(time.Second) // the client cancels ctx if it cannot write
+	}
+	r.run(ctx, "kubectl uncordon "+machines, "kubectl wait pods --selector app.kubernetes.io/name=holdfast --for=condition=Ready --timeout=5m")
 	r.requireBlocked(ctx, done, upgradeHold, 4)
 	r.require(r.replacedSince(ctx, before) == 1, "the upgrade replaced a second pod in a degraded cluster")
 	r.normalRepair(ctx)
