@@ -150,8 +150,8 @@ func isTemporary(err error) bool {
 // maxForcedAttempts is the number of incomplete downloads after which a forced switch skips a version.
 const maxForcedAttempts = 3
 
-// copyWithRetries calls copyVersion. A source aborts the download of a damaged version, which only a
-// retry can distinguish from a broken connection. Without force, the next pass is the retry.
+// copyWithRetries is like copyVersion, but retries incomplete downloads during a forced switch,
+// which has no later pass. A damaged version and a broken connection cause the same error.
 func (c *copier) copyWithRetries(ctx context.Context, v *version, prev id.Version, result *keyResult) error {
 	for n, bytes := 1, result.bytes; ; n++ {
 		result.bytes = bytes

@@ -198,8 +198,8 @@ func (s *snapshot) pauseIfUserDisabled(d *keyDoc) bool {
 	return true
 }
 
-// isUserDisabled also recognizes a user whom a release before 0.6.0 has disabled. Such a user has
-// paused keys and no active key.
+// isUserDisabled reports whether e is disabled. Releases before 0.6.0 do not set UserDisabled, so a
+// user with paused keys and no active key also counts as disabled.
 func (s *snapshot) isUserDisabled(e *Entity) bool {
 	if e.UserDisabled || e.LDAP != nil { // SetUserActive cannot enable a directory user
 		return e.UserDisabled
